@@ -85,7 +85,7 @@ func (l roleLog) Truncate(to int64) error {
 	if err := l.Log.Truncate(to); err != nil {
 		return err
 	}
-	l.damage.RemoveFrom(to)
+	l.damage.RemoveFromOffset(to)
 	defer l.dedup.Truncated(to)
 	return l.dispatch.Truncated(to)
 }
@@ -95,7 +95,7 @@ func (l roleLog) Reset(start int64) error {
 	if err := l.Log.Reset(start); err != nil {
 		return err
 	}
-	l.damage.RemoveFrom(0)
+	l.damage.RemoveFromOffset(0)
 	defer l.dedup.Truncated(0)
 	return l.dispatch.Reset(start)
 }

@@ -66,7 +66,7 @@ type app struct {
 	folder    *check.FolderWatch
 	damage    *check.DamageList
 	scrubs    *check.Scrubber
-	inspector *check.Inspector
+	inspector *check.DamageInspector
 	repairer  *repair.Repairer
 	log       *commitlog.Log
 	recovery  *commitlog.Recovery
@@ -330,7 +330,7 @@ func (a *app) openTopics() (err error) {
 	a.topics, err = topics.New(topics.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
 		ConfigSyncAddress: c.ConfigSync.Address,
-		DefaultQueues:     c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved,
+		DefaultQueues:     c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, FileTopics: saved,
 		Dial: a.dialer.Dial, CheckWritable: func() error { return a.role.CheckWritable() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
 	})
@@ -342,15 +342,15 @@ func (a *app) openTopics() (err error) {
 }
 
 // savedTopics are those that a broker, or a config sync service, has left in the folder.
-func (a *app) savedTopics() map[string]topics.SavedTopic {
+func (a *app) savedTopics() map[string]topics.FileTopic {
 	all, err := shape.Topics(a.fs, a.cfg.StorePathRootDir)
 	if err != nil {
 		a.env.Logger.Warn("config/topics.json cannot be read: its topics have the default number of queues until a config sync service answers",
 			slog.Int("queues", a.cfg.DefaultTopicQueueNums), slog.Any("error", err))
 	}
-	saved := make(map[string]topics.SavedTopic, len(all))
+	saved := make(map[string]topics.FileTopic, len(all))
 	for name, t := range all {
-		saved[name] = topics.SavedTopic{
+		saved[name] = topics.FileTopic{
 			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, IsBatchCQ: t.Batch,
 			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd, DedupWindow: t.DedupWindow, DedupSince: t.DedupSince,
 		}
@@ -374,13 +374,13 @@ func (a *app) openRole() error {
 		OwnAddress: c.Advertise, HAAddress: c.HAAdvertise, ConfiguredRole: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
 		RequiredSlaves: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
 		AllowDataLoss: c.AllowDataLoss, StartPeerWait: c.HA.StartWait, MaxRollbackBytes: int64(c.HA.RollbackKeep),
-		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, MasterIsRocketMQ: c.Master.Legacy, RocketMQFirstOffset: c.Master.FirstOffset,
+		MaxFrameBytes: int32(c.HA.FrameSize), LogFileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, MasterIsRocketMQ: c.Master.Legacy, RocketMQFirstOffset: c.Master.FirstOffset,
 		AutoFailover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, ElectionPriority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSyncState: a.configLink.StateForElection, AwaitCoordinator: a.configLink.AwaitCoordinator,
 		EncryptLinksIfPossible: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), DeathDetector: a.peers,
-		Recovery: mastership.Recovery{CleanStop: a.recovery.Clean, LostBytes: a.recovery.Lost, PartialRecordEnd: a.recovery.Unfinished},
-		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
-		BootID:   a.bootID(), NewID: a.newEpochID,
+		Recovery:   mastership.RecoveryResult{CleanStop: a.recovery.Clean, LostBytes: a.recovery.Lost, PartialRecordEnd: a.recovery.Unfinished},
+		IsStopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
+		BootID:     a.bootID(), NewEpochID: a.newEpochID,
 		// Else a copy of this folder could archive other bytes in the same epoch.
 		AlwaysNewEpoch: c.Archive.URL != "",
 		Log:            a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},

@@ -78,7 +78,7 @@ func (a *app) openArchive() error {
 		OnLocalLogDamage: a.inspector.InspectLater,
 		UploadInterval:   c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
 		RestoreWindow: time.Duration(c.Archive.RestoreWindow), ExpiryHourLength: c.Archive.Hour,
-		BacklogRate: int64(c.Archive.BacklogRate),
+		BacklogBytesPerSecond: int64(c.Archive.BacklogRate),
 		OnArchiveFound: func() {
 			if !noted.Load() { // After a failure, as on a full disk, the next listing tries again.
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)

@@ -181,8 +181,8 @@ func (p *process) open() (err error) {
 	o := mastership.Options{
 		FS: c.fs, Root: bubbleRoot, Cluster: "c", BrokerName: "b", NodeID: int64(c.id), OwnAddress: strconv.Itoa(c.id), HAAddress: strconv.Itoa(c.id),
 		ConfiguredRole: epoch.RoleSlave, MasterRole: epoch.RoleSyncMaster, RequiredSlaves: 1, RefuseWithoutReplicas: true, SyncFlush: c.b.sync,
-		MaxRollbackBytes: 1 << 30, Recovery: mastership.Recovery{CleanStop: p.recovery.Clean, LostBytes: p.recovery.Lost}, BootID: boot,
-		NewID: func() uint64 { return c.b.ids.Add(1) },
+		MaxRollbackBytes: 1 << 30, Recovery: mastership.RecoveryResult{CleanStop: p.recovery.Clean, LostBytes: p.recovery.Lost}, BootID: boot,
+		NewEpochID: func() uint64 { return c.b.ids.Add(1) },
 	}
 	if c.id == 0 {
 		o.ConfiguredRole = epoch.RoleSyncMaster

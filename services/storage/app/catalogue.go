@@ -47,10 +47,10 @@ func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Lo
 	own := catalogue.SourceArchive{Range: archive.Range{To: archive.End}, LogIdentity: log, Archive: remote.New(b, log)}
 	for _, p := range found {
 		source := catalogue.SourceArchive{
-			Range: p.Range, LogIdentity: p.Log, Archive: p.Archive, History: p.History, AssumedGaps: p.GivenUp,
+			Range: p.Range, LogIdentity: p.Log, Archive: p.Archive, History: p.History, UnrecordedGaps: p.GivenUp,
 		}
 		if a.archiver.IsPastAllRetentions(p.Time) { // A log without a master expires only by an operator's deletion.
-			source.AssumedGaps = append([]archive.Range{p.Range}, p.GivenUp...)
+			source.UnrecordedGaps = append([]archive.Range{p.Range}, p.GivenUp...)
 		}
 		sources = append(sources, source)
 		own.From = p.To

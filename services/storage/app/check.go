@@ -62,7 +62,7 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	p := &printer{out: out, term: term, json: asJSON, form: form}
 	began := time.Now()
 	r, err := offline.Check(ctx, fsys, dir,
-		offline.Options{DelayLevels: c.levels, BootID: vfs.Run(dir), Now: began, OnFinding: p.finding, Progress: p.progress})
+		offline.Options{DelayLevels: c.levels, BootID: vfs.Run(dir), Now: began, OnFinding: p.finding, OnProgress: p.progress})
 	p.clear()
 	if err != nil {
 		return err
@@ -70,8 +70,8 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	if err := p.report(dir, r, time.Since(began)); err != nil {
 		return err
 	}
-	if r.Damages > 0 {
-		return errDamaged.With("damages", r.Damages)
+	if r.DamageCount > 0 {
+		return errDamaged.With("damages", r.DamageCount)
 	}
 	return nil
 }
@@ -192,11 +192,11 @@ func (p *printer) report(dir string, r offline.Report, took time.Duration) error
 		return err
 	}
 	word, verdict := "SOUND", p.form.Verdict()
-	if r.Damages > 0 {
+	if r.DamageCount > 0 {
 		word, verdict = "DAMAGED", ""
 	}
 	_, err := fmt.Fprintf(p.out, "%s: %s: log %d to %d in %d files, %d records; %d queues, %d units compared, %d records not dispatched yet; %d kept ranges; %d damages, %d notes (%v)%s\n",
-		word, dir, r.FirstOffset, r.End, r.LogFileCount, r.Records, r.Queues, r.UnitsCompared, r.UndispatchedRecords, r.SavedRanges, r.Damages, r.HarmlessFindings, took.Round(time.Millisecond), verdict)
+		word, dir, r.FirstOffset, r.End, r.LogFileCount, r.RecordCount, r.QueueCount, r.UnitsCompared, r.UndispatchedRecords, r.SavedRangeCount, r.DamageCount, r.HarmlessCount, took.Round(time.Millisecond), verdict)
 	return err
 }
 

@@ -17,7 +17,7 @@ const peerReadTimeout = 2 * time.Second
 func (a *app) openInspector() (err error) {
 	dispatched := func() int64 { return a.dispatch.Dispatched().Load() }
 	a.scrubs, err = check.NewScrubber(a.log, a.queues, dispatched, a.cfg.levels, a.env.MeterProvider.Meter(scope+"check"))
-	a.inspector = check.NewInspector(a.damage, a.scrubs, a.env.Logger)
+	a.inspector = check.NewDamageInspector(a.damage, a.scrubs, a.env.Logger)
 	return err
 }
 

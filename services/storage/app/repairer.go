@@ -27,7 +27,7 @@ func (a *app) newRepairer() (*repair.Repairer, error) {
 // archiveRepair has the archive compared with a repaired range of the log.
 func (a *app) archiveRepair(from, to int64) {
 	if a.archiver != nil {
-		a.archiver.Repaired(from, to)
+		a.archiver.OnLogRepaired(from, to)
 	}
 }
 

@@ -287,13 +287,13 @@ func TestAScrubAndAGetThatRetentionOvertakes(t *testing.T) {
 	first := 3 * n.app.log.FileSize()
 	out, err := repairer.Scrub(t.Context(), check.ScrubOptions{
 		OnFinding: func(f check.Finding) error { return errors.New(f.Detail) },
-		Progress: func(int64, int64) {
+		OnProgress: func(int64, int64) {
 			if _, err := n.app.log.DropBefore(first); err != nil {
 				t.Error(err)
 			}
 		},
 	})
-	if err != nil || out.From != first || out.Records != 8 {
+	if err != nil || out.From != first || out.RecordCount != 8 {
 		t.Errorf("%+v, %v", out, err)
 	}
 	r, err := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: "Large"})

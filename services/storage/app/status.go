@@ -33,7 +33,7 @@ func (a *app) state() mastership.State {
 	return st
 }
 
-func replicates(up mastership.Upstream) bool {
+func replicates(up mastership.UpstreamLink) bool {
 	return up.State == replication.LinkInSync || up.State == replication.LinkCatchingUp
 }
 
@@ -93,8 +93,8 @@ func (a *app) status() *storagev1.StatusResponse {
 	}
 	if st.Role.IsMaster() {
 		out.RequiredAcks = int32(a.cfg.HA.Required)
-		out.OtherRequired = make(map[int64]int32, len(st.DifferingRequiredByPeer))
-		for id, n := range st.DifferingRequiredByPeer {
+		out.OtherRequired = make(map[int64]int32, len(st.DifferingPeerRequiredSlaves))
+		for id, n := range st.DifferingPeerRequiredSlaves {
 			out.OtherRequired[id] = int32(n)
 		}
 	}
@@ -104,7 +104,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		a.env.Logger.Warn("kept ranges cannot be listed", slog.Any("error", err))
 	}
 	out.Rollbacks = rpc.RollbacksOf(kept)
-	out.Damage = knownDamage(a.damage.Known())
+	out.Damage = knownDamage(a.damage.Summary())
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.MissedRange)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.IsMaster())
@@ -152,7 +152,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSiteAddrs(), s.Address) {
 			continue // The status of the sites reports it.
 		}
-		if remedy := st.UnreachableSlaves[s.NodeID]; remedy != "" {
+		if remedy := st.UnreachableSlaveRemedies[s.NodeID]; remedy != "" {
 			s.Reason, s.Remedy = epoch.ReasonNotAtAddress, remedy
 		}
 		for _, d := range out.GetDuplicateNodes() {
@@ -188,7 +188,7 @@ func (a *app) failover() *storagev1.FailoverStatus {
 	}
 }
 
-func (a *app) upstream(u mastership.Upstream) *storagev1.UpstreamStatus {
+func (a *app) upstream(u mastership.UpstreamLink) *storagev1.UpstreamStatus {
 	raw := a.slave.Status()
 	out := &storagev1.UpstreamStatus{
 		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.ReadableEnd,
@@ -221,7 +221,7 @@ func topicTable(st topics.State) *storagev1.TopicTableStatus {
 }
 
 // knownDamage is nil when there is none.
-func knownDamage(k check.KnownDamage) *storagev1.KnownDamage {
+func knownDamage(k check.DamageSummary) *storagev1.KnownDamage {
 	if k.RecordCount+k.UnitCount == 0 {
 		return nil
 	}

@@ -101,7 +101,7 @@ func (s *Service) isDuplicate(half waiting.Record) bool {
 		case err != nil:
 		case first.View.StoreTimestamp < put-window.Length.Milliseconds():
 			return false
-		case window.CoversBoth(s.o.Rules.PutTime(&first.View), put) && dedup.SameHalf(&first.View, half.View):
+		case window.CoversBoth(s.o.Rules.PutTime(&first.View), put) && dedup.SameHalfMessage(&first.View, half.View):
 			return true
 		}
 	}

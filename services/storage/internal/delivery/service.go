@@ -69,7 +69,7 @@ type Service struct {
 
 	mu      sync.Mutex // held from the look at a record's state to the append that closes it
 	term    *term
-	commits *dedup.CommittedHalves // the commits of the present term
+	commits *dedup.CommittedHalfIndex // the commits of the present term
 }
 
 // New makes a Service. feed is the index's feed.
@@ -77,7 +77,7 @@ func New(o Options, log Log, st *store.Store, index *waiting.Index, feed *derive
 	o.Log = o.Log.With("component", "delivery")
 	s := &Service{
 		o: o, log: log, store: st, index: index, feed: feed, producers: newProducers(o.CheckInterval),
-		commits: dedup.NewCommittedHalves(),
+		commits: dedup.NewCommittedHalfIndex(),
 	}
 	return s, s.instrument()
 }

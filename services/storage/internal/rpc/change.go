@@ -18,7 +18,7 @@ import (
 type Operator interface {
 	Promote(ctx context.Context, force bool) (mastership.PromoteResult, error)
 	Demote(ctx context.Context) (mastership.DemoteResult, error)
-	Depose(ctx context.Context) (mastership.PromoteResult, error)
+	PromoteAndDepose(ctx context.Context) (mastership.PromoteResult, error)
 }
 
 // Rollbacks reads what was truncated from the log and kept.
@@ -41,7 +41,7 @@ func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*st
 	var p mastership.PromoteResult
 	var err error
 	if req.GetForce() && req.GetDepose() {
-		p, err = s.Operator.Depose(ctx)
+		p, err = s.Operator.PromoteAndDepose(ctx)
 	} else {
 		p, err = s.Operator.Promote(ctx, req.GetForce())
 	}

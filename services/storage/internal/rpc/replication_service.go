@@ -34,8 +34,8 @@ type CommittedVersions interface {
 	TablesBehind() bool
 	// CommitVersions commits versions as the master of an epoch. It reports false if a later master has committed some.
 	CommitVersions(epoch int64, versions *storagev1.TableVersions) bool
-	// Save returns nil when the committed versions are on the disk.
-	Save(ctx context.Context) error
+	// SaveVersions returns nil when the committed versions are on the disk.
+	SaveVersions(ctx context.Context) error
 }
 
 // exchangeVersions gives n, which may be nil, the versions of a peer, and returns the later ones.
@@ -79,7 +79,7 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 		b.TablesBehind = s.Versions.TablesBehind()
 	}
 	if req.GetSaveNote() && s.Versions != nil {
-		if err := s.Versions.Save(ctx); err != nil {
+		if err := s.Versions.SaveVersions(ctx); err != nil {
 			return nil, mastership.ErrVersionNotReplicated.Wrap(err)
 		}
 	}

@@ -49,7 +49,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Damage{Damage: damageToWire(f)}})
 		},
-		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
+		OnProgress: throttleProgress(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Progress{Progress: p}})
 		}),
 	})
@@ -57,7 +57,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Summary{Summary: &storagev1.ScrubSummary{
-		FromOffset: out.From, ToOffset: out.To, Records: out.Records, Units: out.UnitsCompared, Damages: out.DamageCount, Took: durationpb.New(out.Took),
+		FromOffset: out.From, ToOffset: out.To, Records: out.RecordCount, Units: out.UnitsCompared, Damages: out.DamageCount, Took: durationpb.New(out.Took),
 	}}})
 }
 
@@ -75,10 +75,10 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Damage{Damage: damageToWire(f)}})
 		},
-		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
+		OnProgress: throttleProgress(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Progress{Progress: p}})
 		}),
-		OnRange: func(r repair.RangeResult) error {
+		OnRangeResult: func(r repair.RangeResult) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Range{Range: rangeToWire(r)}})
 		},
 	})

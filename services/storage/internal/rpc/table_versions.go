@@ -14,7 +14,7 @@ const maxVersionsWait = 10 * time.Second
 
 // VersionReplicator brings a master's committed table versions to its slaves; see mastership.Manager.
 type VersionReplicator interface {
-	IsMasterOf(epoch int64) bool
+	IsMasterOfEpoch(epoch int64) bool
 	ReplicateTableVersion(ctx context.Context, epoch int64, onlyAlone bool) error
 }
 
@@ -25,14 +25,14 @@ func (s *Replication) NoteTables(
 	if req.GetVersions() == nil {
 		return nil, errdefs.Invalid("versions", "is missing")
 	}
-	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Versions.CommitVersions(req.GetEpoch(), req.GetVersions()) {
+	if !s.Master.IsMasterOfEpoch(req.GetEpoch()) || !s.Versions.CommitVersions(req.GetEpoch(), req.GetVersions()) {
 		return nil, mastership.ErrVersionNotReplicated.WithMsg("this storage is not the master of epoch %d", req.GetEpoch())
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxVersionsWait)
 	defer cancel()
 	spread := make(chan error, 1)
 	go func() { spread <- s.Master.ReplicateTableVersion(ctx, req.GetEpoch(), req.GetAlone()) }()
-	unsaved := s.Versions.Save(ctx)
+	unsaved := s.Versions.SaveVersions(ctx)
 	if err := <-spread; err != nil {
 		return nil, err
 	}

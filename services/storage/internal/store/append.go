@@ -82,7 +82,7 @@ func (g *putGroup) readyPrefix(entries []entry) (_ []entry, light bool) {
 		default:
 			light = light || e.movesLight()
 			if e.needsDedup() {
-				g.held.Include(&e.check)
+				g.held.AddPut(&e.check)
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func (g *putGroup) write() {
 		p.Status, p.Offset, p.QueueOffset, p.StoreTimestamp = PutOK, at.Offset, at.QueueOffset, at.StoreTimestamp
 		p.Size, p.next, e.inProgress = int32(len(e.batch.Records[0])), at.Next, false
 		if e.needsDedup() {
-			g.s.o.Dedup.AddStored(&e.check, e.batch.Records)
+			g.s.o.Dedup.IndexStored(&e.check, e.batch.Records)
 		}
 		if e.light != nil {
 			g.s.advanceLight(g.epoch, e)

@@ -31,10 +31,10 @@ func (p *Pending) fillBatchResults(c *dedup.PutCheck, stored [][]byte) (repeats 
 				next.Offset, next.QueueOffset = next.Offset+int64(r.Size), next.QueueOffset+1
 			}
 			continue
-		case c.Duplicates[i].First != nil:
-			*r = resultOf(c.Duplicates[i].First)
+		case c.Duplicates[i].FirstCopy != nil:
+			*r = resultOf(c.Duplicates[i].FirstCopy)
 		default:
-			*r = p.Batch[c.Duplicates[i].FirstNumberInBatch-1]
+			*r = p.Batch[c.Duplicates[i].FirstCopyNumberInBatch-1]
 			r.Duplicate = true
 		}
 		repeats++

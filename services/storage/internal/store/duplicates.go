@@ -78,11 +78,11 @@ func (g *putGroup) findDuplicates(e *entry) bool {
 // duplicate has to be stored. Another try of the same put only replaces a half message whose check has come before any
 // answer did: whoever has recalled a message has had the answer, and wants no copy of it.
 func mayBeWithdrawn(c *dedup.PutCheck, r dedup.Duplicate) bool {
-	if r.First == nil || r.First.WaitingTicket == nil {
+	if r.FirstCopy == nil || r.FirstCopy.WaitingTicket == nil {
 		return false
 	}
-	_, asked := c.WithdrawnOffsets[r.First.Offset]
-	queue := r.First.WaitingTicket.Queue
+	_, asked := c.CancelledCopyOffsets[r.FirstCopy.Offset]
+	queue := r.FirstCopy.WaitingTicket.Queue
 	return !asked && (queue == waiting.Timers && !r.IsRetryOfSamePut || queue == waiting.Halves && c.FirstTryTime != 0)
 }
 
@@ -92,14 +92,14 @@ func (s *Store) findWithdrawn(ctx context.Context, c *dedup.PutCheck) error {
 		if !mayBeWithdrawn(c, r) {
 			continue
 		}
-		withdrawn, err := s.o.Withdrawn(ctx, r.First.WaitingTicket.Entry)
+		withdrawn, err := s.o.Withdrawn(ctx, r.FirstCopy.WaitingTicket.Entry)
 		if err != nil {
 			return err
 		}
-		if c.WithdrawnOffsets == nil {
-			c.WithdrawnOffsets = map[int64]bool{}
+		if c.CancelledCopyOffsets == nil {
+			c.CancelledCopyOffsets = map[int64]bool{}
 		}
-		c.WithdrawnOffsets[r.First.Offset] = withdrawn
+		c.CancelledCopyOffsets[r.FirstCopy.Offset] = withdrawn
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (e *entry) dropDuplicates() {
 	var records [][]byte
 	var light []lightDraft
 	for i, rec := range b.Records {
-		if first := c.Duplicates[i].First; first != nil {
+		if first := c.Duplicates[i].FirstCopy; first != nil {
 			e.Pending.next = max(e.Pending.next, first.Offset+int64(first.Size))
 		}
 		if !c.MustStore(i) {

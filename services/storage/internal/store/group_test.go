@@ -38,7 +38,7 @@ func (oneNewTopic) Prepare(topic string) func(context.Context) {
 func newGroupRig(t *testing.T) *rig {
 	t.Helper()
 	r, rules := newRig(t, store.Options{}, newSlaves(0)), waiting.Rules{MaxDelay: 1 << 30}
-	table := topics.NewStatic(4, map[string]topics.SavedTopic{
+	table := topics.NewStatic(4, map[string]topics.FileTopic{
 		"W": {ReadQueues: 4, WriteQueues: 4, Perm: 6, DedupWindow: time.Hour},
 	})
 	filter, err := dedup.Open(r.fs, "data", r.log, dedup.Options{

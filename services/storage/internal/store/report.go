@@ -38,7 +38,7 @@ func (g *putGroup) report() {
 func (g *putGroup) countStored(topic string, c traffic.Count) {
 	if c.Calls > 0 {
 		g.s.metrics.appended(int(c.Messages), c.Bytes)
-		g.s.traffic.Stored.AddCalls(g.now, c, traffic.TopicGroup{Topic: topic})
+		g.s.traffic.Stored.AddCount(g.now, c, traffic.TopicGroup{Topic: topic})
 	}
 }
 
@@ -53,7 +53,7 @@ func (g *putGroup) fillResults(e *entry, ids string) {
 		}
 		repeats = p.fillBatchResults(&e.check, e.batch.Records)
 	case len(e.batch.Records) == 0:
-		p.Result, repeats = resultOf(e.check.Duplicates[0].First), 1
+		p.Result, repeats = resultOf(e.check.Duplicates[0].FirstCopy), 1
 	case p.Status == PutOK:
 		s.traffic.put(g.now, &e.Messages[0])
 		if e.waits {

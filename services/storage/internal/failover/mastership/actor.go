@@ -26,7 +26,7 @@ type roleTask struct {
 
 // Run is the actor. It works until ctx ends, and is called once.
 func (m *Manager) Run(ctx context.Context) error {
-	defer close(m.runDone)
+	defer close(m.runReturned)
 	var heartbeats sync.WaitGroup
 	defer heartbeats.Wait()
 	heartbeats.Go(func() { m.sites.runMasterClaims(ctx) })
@@ -45,7 +45,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		select {
 		case e := <-m.inbox:
 			e.done <- m.handleActorMessage(e.input)
-		case <-m.tickDue:
+		case <-m.electorTickDue:
 			m.tick()
 		case <-m.sites.reconcileDue:
 			_ = m.sites.reconcile() // A record that could not be saved stays in memory, and is saved later.
@@ -66,7 +66,7 @@ func (m *Manager) callActor(ctx context.Context, in actorMessage) error {
 		return <-e.done
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-m.runDone:
+	case <-m.runReturned:
 		return ErrStopping
 	}
 }
@@ -80,7 +80,7 @@ func (m *Manager) notifyActor(ctx context.Context, in actorMessage) {
 func (m *Manager) handleActorMessage(in actorMessage) (err error) {
 	switch in := in.(type) {
 	case *promiseCall:
-		in.state, err = m.promise(in.request, in.peers)
+		in.state, err = m.decideAndPromise(in.request, in.peers)
 	case *followCall:
 		in.answer, err = m.admitFollower(in.request, in.tail, in.follower)
 	case followerLeft:
@@ -99,7 +99,7 @@ func (m *Manager) handleActorMessage(in actorMessage) (err error) {
 	case *takeOverCall:
 		in.election, err = m.takeOver(in.masterEpoch, in.caller)
 	case siteCall:
-		err = m.sites.handleCall(in, m.putHold != nil)
+		err = m.sites.handleSiteCall(in, m.putHold != nil)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
@@ -129,7 +129,7 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 	case peersPolled:
 		m.markPeersReached(in.result.Addresses...)
 		m.updateState(func(s *State) { s.unlistedByPeers = in.result.unlistedBy })
-		return m.applyPeerStates(in.result.Peers)
+		return m.applyPeerStates(in.result.States)
 	case syncFlushChange:
 		next.SyncFlush = m.opts.SyncFlush || in.on
 		return m.saveLineage(next)

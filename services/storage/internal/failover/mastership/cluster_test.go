@@ -138,7 +138,7 @@ func (n *node) launch() error {
 	n.links = newLinks(n.log)
 	n.o.FS, n.o.BootID = n.fs, strconv.Itoa(n.boot)
 	n.o.Recovery.CleanStop = n.clean
-	n.o.NewID = func() uint64 { return n.c.ids.Add(1) }
+	n.o.NewEpochID = func() uint64 { return n.c.ids.Add(1) }
 	n.o.Log = slog.New(slog.NewTextHandler(logWriter{n.c.t}, nil)).With("node", n.o.NodeID)
 	m, err := mastership.Open(n.o, n.log, n.links, n, n)
 	if err != nil {

@@ -33,7 +33,7 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*putHold, error) {
 		if reason, remedy := epoch.DecideDrain(m.lineage, m.writable, *r); reason != "" {
 			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
 		}
-		if absent := m.State().UnreachableSlaves[r.NodeID]; absent != "" {
+		if absent := m.State().UnreachableSlaveRemedies[r.NodeID]; absent != "" {
 			return nil, ErrNotDrained.With("reason", epoch.ReasonNotAtAddress).WithRemedy("%s", absent)
 		}
 		remedy = fmt.Sprintf("send again in a moment: node %d takes over", r.NodeID)

@@ -152,7 +152,7 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 	// A node that rebuilds its queues gives up before it asks for promises, so that the next candidate can try.
 	ready, cancel := context.WithTimeout(ctx, m.elector.RoundTimeout())
 	defer cancel()
-	if err := m.links.Prepare(ready); err != nil {
+	if err := m.slaveLinks.Prepare(ready); err != nil {
 		return fmt.Errorf("build queues: %w", err)
 	}
 	req := m.promiseRequest(el.epochKey)
@@ -166,7 +166,7 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 		case epoch.LeadNow:
 			return m.beginEpoch(ctx, leadershipWon{decision: d, end: m.log.End()})
 		case epoch.LeadCopy:
-			if err := m.copyBestLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer]); err != nil {
+			if err := m.copyBestLog(ctx, r.Addresses[d.CopyFromPeer], r.States[d.CopyFromPeer]); err != nil {
 				return err
 			}
 		default:
@@ -178,7 +178,7 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 func (m *Manager) decideElected(el *election, r pollResult) epoch.LeadDecision {
 	var state epoch.LeadFacts
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadFacts(s) })
-	state.ProposedEpoch, state.Peers = el.epochKey, r.Peers
+	state.ProposedEpoch, state.Peers = el.epochKey, r.States
 	return epoch.DecideElected(m.leadFactsWithWitness(state))
 }
 

@@ -74,7 +74,7 @@ func (m *Manager) followersByID() []*follower {
 
 // OnFollow answers a slave and keeps its control stream until the link ends. send is called from this goroutine only.
 func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error {
-	tail, err := m.checksums.compareTail(ctx, r)
+	tail, err := m.checksummer.compareTail(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (m *Manager) admitFollower(
 	a, down := epoch.DecideFollow(epoch.UpstreamState{
 		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
 		Writable: m.writable, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		MaxFrame: m.opts.MaxFrame, PathToMaster: m.pathToMaster, TailComparison: tail,
+		MaxFrame: m.opts.MaxFrameBytes, PathToMaster: m.pathToMaster, TailComparison: tail,
 	}, r)
 	if m.slaveNeedsHigherEpoch(f, r, a) {
 		m.updateState(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
@@ -180,10 +180,10 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 		}
 		old.revokeLink(ErrReplaced)
 		delete(m.followers, r.NodeID)
-		m.links.Revoke(r.NodeID, ErrReplaced)
+		m.slaveLinks.Revoke(r.NodeID, ErrReplaced)
 	}
 	a.RequiresTLS = r.SupportsTLS && m.opts.EncryptLinksIfPossible
-	token, gone, err := m.links.Grant(replication.Grant{
+	token, gone, err := m.slaveLinks.Grant(replication.Grant{
 		NodeID: r.NodeID, Address: r.Address, Start: a.Offset, Frame: int(a.FrameSize), Flushes: r.AcksAfterFlush,
 		Outside: !f.confirmsPuts(), TLS: a.RequiresTLS,
 	})
@@ -208,14 +208,14 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 func (m *Manager) removeFollower(f *follower) {
 	if m.followers[f.id] == f {
 		delete(m.followers, f.id)
-		m.links.Revoke(f.id, ErrLinkEnded)
+		m.slaveLinks.Revoke(f.id, ErrLinkEnded)
 		m.reportUnreachableSlave(f.id, nil)
 	}
 }
 
 // OnRangeChecksum returns the CRC-32C of each block of [from, to), at most 65,536 of them, and how far they go.
 func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
-	return m.checksums.SumBlocks(ctx, from, to, blockSize)
+	return m.checksummer.SumBlocks(ctx, from, to, blockSize)
 }
 
 // dropFollowers ends all links to slaves and all puts that wait for them.
@@ -225,7 +225,7 @@ func (m *Manager) dropFollowers(reason error) {
 		delete(m.followers, id)
 		m.reportUnreachableSlave(id, nil)
 	}
-	m.links.Shut(reason)
+	m.slaveLinks.Shut(reason)
 }
 
 // isDemotedStandby reports whether a slave is a standby that was promoted and then demoted. No election would ever

@@ -21,13 +21,13 @@ func (m *Manager) electorInput() epoch.LocalState {
 	s := &m.state
 	self := epoch.LocalState{
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), UpstreamID: s.upstreamID,
-		Stopping:     s.stopping || m.opts.Stopping(),
-		Writable:     s.isLeader && s.Lineage.WasWritable, // a step-down is saved before puts end
-		TooFewInSync: s.isLeader && m.links.InSync() < m.opts.RequiredSlaves,
+		Stopping:     s.stopping || m.opts.IsStopping(),
+		Writable:     s.leadsLastEpoch && s.Lineage.WasWritable, // a step-down is saved before puts end
+		TooFewInSync: s.leadsLastEpoch && m.slaveLinks.InSync() < m.opts.RequiredSlaves,
 		ConfigSync:   m.opts.ConfigSyncState(), UpstreamReadable: s.Upstream.ReadableEnd, Site: s.site.Site,
 		UnlistedSlaveEpoch: s.unlistedSlaveEpoch, ReadableEnd: m.log.Readable().Load(),
 	}
-	if s.isLeader && m.opts.Pair != nil {
+	if s.leadsLastEpoch && m.opts.Pair != nil {
 		self.AckedEnd, self.FlushedEnd = m.opts.Pair.Acks.Reported(), m.log.Flushed().Load()
 	}
 	return self
@@ -105,13 +105,13 @@ const minFreeSpace = 64 << 10
 // diskHealth returns the state of the disk. On a full disk, a master still serves from its preallocated file, but a
 // slave could save no promise.
 func (m *Manager) diskHealth() (d epoch.DiskHealth) {
-	if d.Full, d.Busy, d.CompletedOffset = m.log.Health(); !d.Full && !m.State().isLeader {
+	if d.Full, d.Busy, d.CompletedOffset = m.log.Health(); !d.Full && !m.State().leadsLastEpoch {
 		free, err := m.opts.FS.FreeSpace(m.opts.Root)
 		d.Full = err == nil && free < minFreeSpace
 		d.NearlyFull = m.opts.DiskNearlyFull != nil && m.opts.DiskNearlyFull()
 	}
 	p, _ := m.PairStatus()
-	if st := m.State(); p.ConfirmsAlone || st.isLeader && st.Lineage.SyncFlush { // Puts wait for the flush.
+	if st := m.State(); p.ConfirmsAlone || st.leadsLastEpoch && st.Lineage.SyncFlush { // Puts wait for the flush.
 		d.CompletedOffset = m.log.Flushed().Load()
 		d.Busy = d.Busy || d.CompletedOffset < m.log.End()
 	}
@@ -205,5 +205,5 @@ func (m *Manager) publishServingState() {
 	default:
 		m.slog.Info("serves again", "reason", was)
 	}
-	m.tickDue.Send()
+	m.electorTickDue.Send()
 }

@@ -87,7 +87,7 @@ func (m *Manager) setUpCloneCheck(calls Peers) {
 		Probe: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return calls.Promise(ctx, address, question)
 		},
-		RequireProbeAnswer: m.opts.AutoFailover, CallerTTL: m.opts.backoff().Max + 2*m.peers.Timeout, Log: m.slog,
+		RequireProbeAnswer: m.opts.AutoFailover, CallerTTL: m.opts.newBackoff().Max + 2*m.peers.Timeout, Log: m.slog,
 	})
 	m.peers.Peers = cloneCheckingPeers{calls, m}
 }
@@ -118,11 +118,11 @@ func (m *Manager) checkNotClone(ctx context.Context, r epoch.PromiseRequest) err
 	var verdict clonecheck.Verdict
 	switch {
 	case r.Epoch.Number > 0:
-		verdict = m.cloneChecker.Check(ctx, c, m.peers.identifyTimeout())
+		verdict = m.cloneChecker.Check(ctx, c, m.peers.cloneProbeTimeout())
 	case m.opts.AutoFailover: // This node's own heartbeats ask the address.
 		verdict = m.cloneChecker.CheckWithoutProbe(c)
 	default:
-		verdict = m.cloneChecker.CheckAllowingAbsent(ctx, c, m.peers.identifyTimeout())
+		verdict = m.cloneChecker.CheckAllowingAbsent(ctx, c, m.peers.cloneProbeTimeout())
 	}
 	if verdict == clonecheck.Listed {
 		m.cloneStatus.calledByPeer.Store(true)
@@ -137,13 +137,13 @@ func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (
 	if r.AnswersWithProcessID && r.NodeID != m.opts.NodeID && m.checkSameGroup(r.Cluster, r.BrokerName) == nil {
 		c.ProcessID = r.ProcessID
 	}
-	return c, m.cloneChecker.Check(ctx, c, m.peers.identifyTimeout())
+	return c, m.cloneChecker.Check(ctx, c, m.peers.cloneProbeTimeout())
 }
 
 // watchFollowerIdentity ends a slave's link when the result of its clone check changes. The slave then reconnects.
 func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	for pause := (backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
-		verdict := m.cloneChecker.Check(ctx, f.cloneIdentity, m.peers.identifyTimeout())
+		verdict := m.cloneChecker.Check(ctx, f.cloneIdentity, m.peers.cloneProbeTimeout())
 		if verdict == clonecheck.Duplicate || (verdict == clonecheck.Absent) != (f.cloneVerdict == clonecheck.Absent) {
 			f.revokeLink(ErrReplaced)
 			return
@@ -155,10 +155,10 @@ func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 func (m *Manager) reportUnreachableSlave(nodeID int64, refusal *errdefs.Error) {
 	m.updateState(func(s *State) {
 		absent := map[int64]string{} // Callers of State have the old map.
-		maps.Copy(absent, s.UnreachableSlaves)
+		maps.Copy(absent, s.UnreachableSlaveRemedies)
 		if delete(absent, nodeID); refusal != nil {
 			absent[nodeID] = refusal.Remedy
 		}
-		s.UnreachableSlaves = absent
+		s.UnreachableSlaveRemedies = absent
 	})
 }

@@ -57,7 +57,7 @@ func TestACloneOfAStoppedSlaveConfirmsNothing(t *testing.T) {
 		copied := slave.clone()
 		copied.start()
 		c.until("the copy follows", func() bool {
-			return master.m.State().UnreachableSlaves[1] != "" && copied.m.State().Upstream.CannotReachSlave
+			return master.m.State().UnreachableSlaveRemedies[1] != "" && copied.m.State().Upstream.CannotReachSlave
 		})
 		if c.confirms() != nil {
 			t.Fatal("the copy has confirmed a put")

@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// Upstream is the link to the node that this one follows, as Status shows it.
-type Upstream struct {
+// UpstreamLink is the link to the node that this one follows, as Status shows it.
+type UpstreamLink struct {
 	Address string
 	State   replication.LinkState
 	// FirstOffset, End and ReadableEnd are the offsets that the upstream has last reported.

@@ -21,17 +21,17 @@ import (
 
 // Manager makes a storage master or slave.
 type Manager struct {
-	opts       Options
-	log        Log
-	links      SlaveLinks
-	acks       Acks // what confirms a put: links, or in a pair also a master that is alone
-	peers      peerSet
-	replicator Replicator
-	stateFiles *statefile.Files
-	checksums  Checksummer
-	slog       *slog.Logger
-	metrics    instruments
-	sites      *SiteController
+	opts        Options
+	log         Log
+	slaveLinks  SlaveLinks
+	acks        Acks // what confirms a put: links, or in a pair also a master that is alone
+	peers       peerSet
+	replicator  Replicator
+	stateFiles  *statefile.Files
+	checksummer Checksummer
+	slog        *slog.Logger
+	metrics     instruments
+	sites       *SiteController
 
 	// processID is a random number. It distinguishes this node from one started on a copy of its folder and settings.
 	processID         uint64
@@ -41,13 +41,13 @@ type Manager struct {
 	peerClocks        peerClocks
 	promoting         atomic.Bool
 
-	inbox        chan actorEnvelope
-	tickDue      syncx.Wakeup   // It wakes the actor when the Elector has learned something.
-	heartbeatDue []syncx.Wakeup // Each one wakes the sender of one peer's heartbeats.
-	runDone      chan struct{}  // closed when Run has returned
+	inbox          chan actorEnvelope
+	electorTickDue syncx.Wakeup   // It wakes the actor when the Elector has learned something.
+	heartbeatDue   []syncx.Wakeup // Each one wakes the sender of one peer's heartbeats.
+	runReturned    chan struct{}  // closed when Run has returned
 
 	witnessHeartbeatDue syncx.Wakeup // a heartbeat to the witness is due
-	soloStarted         syncx.Wakeup // the master has begun to confirm puts without its slave
+	soloConfirmDue      syncx.Wakeup // the master has begun to confirm puts without its slave
 
 	appendGate sync.RWMutex // held for reading during an append
 	putRefusal atomic.Pointer[errdefs.Error]
@@ -60,7 +60,7 @@ type Manager struct {
 	roleChanged syncx.Broadcast // It fires when the role or the promise changes.
 	elector     *epoch.Elector  // nil without ha.failover
 
-	startFailureLog    loglevel.FailureTracker // how long a starting master has failed to accept writes
+	notWritableLog     loglevel.FailureTracker // how long a starting master has failed to accept writes
 	lastPromiseTrace   atomic.Pointer[promiseTrace]
 	tracedLinkFailures map[string]bool // owned by the task; see isNewLinkOutcome
 
@@ -77,7 +77,7 @@ type Manager struct {
 	putHold            *putHold   // puts are held back though the node is a writable master
 	promotion          *promotion // a promotion that is under way
 	election           *election
-	changeSpan         trace.Span // the span of the running election or promotion, or nil
+	masterChangeSpan   trace.Span // the span of the running election or promotion, or nil
 	knownMaster        knownMaster
 	voteRefusalLog     repeatLogLimiter
 	soloWarning        loglevel.FailureTracker
@@ -92,11 +92,11 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 		return nil, err
 	}
 	m := &Manager{
-		opts: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksummer(log),
+		opts: o, log: log, slaveLinks: links, peers: o.newPeerSet(calls), checksummer: NewChecksummer(log),
 		stateFiles: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
-		inbox: make(chan actorEnvelope), runDone: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
-		replicator: replicator, processID: randomID(), tickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
-		acks: links, witnessHeartbeatDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(),
+		inbox: make(chan actorEnvelope), runReturned: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
+		replicator: replicator, processID: randomID(), electorTickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
+		acks: links, witnessHeartbeatDue: syncx.NewWakeup(), soloConfirmDue: syncx.NewWakeup(),
 		tracedLinkFailures: map[string]bool{},
 	}
 	if o.Pair != nil {
@@ -105,9 +105,9 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 	m.peers.CheckSameLog = m.checkSameLog
 	m.setUpCloneCheck(calls)
 	m.sites = &SiteController{
-		node: m, opts: o, log: log, links: links, stateFiles: m.stateFiles, slog: m.slog,
+		node: m, opts: o, log: log, slaveLinks: links, stateFiles: m.stateFiles, slog: m.slog,
 		cloneChecker: m.cloneChecker, cloneStatus: &m.cloneStatus, promoting: &m.promoting, mu: &m.mu, state: &m.state,
-		reconcileDue: syncx.NewWakeup(), otherSiteAsked: make(chan struct{}),
+		reconcileDue: syncx.NewWakeup(), firstRemoteCallsDone: make(chan struct{}),
 	}
 	m.peers.Peers = siteReportingPeers{m.peers.Peers, m.sites}
 	m.sites.peers = m.peers

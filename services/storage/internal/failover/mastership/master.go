@@ -28,20 +28,20 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 		m.runSoloConfirmer(ctx, m.acks.Acked(1))
 	}
 	if len(m.opts.Peers) > 0 && !m.opts.AutoFailover {
-		m.watchPeers(ctx)
+		m.pollForNewerMaster(ctx)
 		cancel()
 	}
 	wg.Wait()
 }
 
-// watchPeers polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch
+// pollForNewerMaster polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch
 // is over.
-func (m *Manager) watchPeers(ctx context.Context) {
+func (m *Manager) pollForNewerMaster(ctx context.Context) {
 	t := time.NewTicker(peerPollInterval)
 	defer t.Stop()
 	for ctx.Err() == nil {
 		_ = m.callActor(ctx, peersPolled{m.sites.peerSetSendingClaim().Poll(ctx)}) // After a failure, the next poll tries again.
-		if !m.State().isLeader {
+		if !m.State().leadsLastEpoch {
 			return
 		}
 		select {
@@ -75,7 +75,7 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 			other[h.NodeID] = h.RequiredSlaves
 		}
 	}
-	m.updateState(func(s *State) { s.DifferingRequiredByPeer = other })
+	m.updateState(func(s *State) { s.DifferingPeerRequiredSlaves = other })
 	if next.GroupAcks == m.lineage.GroupAcks && next.EpochHasMajority == m.lineage.EpochHasMajority {
 		return nil
 	}
@@ -91,7 +91,7 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 
 // allPeersCaughtUp reports whether all peers have the log up to the offset at which this master became writable.
 func (m *Manager) allPeersCaughtUp() bool {
-	return m.links.Acked(len(m.opts.Peers)).Load() >= m.writableFromOffset
+	return m.slaveLinks.Acked(len(m.opts.Peers)).Load() >= m.writableFromOffset
 }
 
 // stopWrites ends the epoch of a node that keeps the role of a master.

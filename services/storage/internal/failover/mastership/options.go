@@ -29,8 +29,8 @@ const (
 	stallAfter       = 30 * time.Second // the time without progress after which a link counts as stalled
 )
 
-// Recovery is what the recovery of the log found.
-type Recovery struct {
+// RecoveryResult is what the recovery of the log found.
+type RecoveryResult struct {
 	CleanStop bool  // there was no abort file
 	LostBytes int64 // durable bytes that are gone
 	// PartialRecordEnd bounds the end of a partial last record, which recovery has truncated.
@@ -63,8 +63,8 @@ type Options struct {
 	AlwaysNewEpoch         bool          // a master begins a new epoch also after a clean stop
 	StartPeerWait          time.Duration // how long a starting async master waits for its peers (3 s)
 	MaxRollbackBytes       int64         // how many truncated bytes rollback/ may hold
-	MaxFrame               int32         // largest frame granted and taken, bytes
-	FileSize               int64         // the size of the log's files; with 0, an empty log takes its upstream's size
+	MaxFrameBytes          int32         // largest frame granted and taken, bytes
+	LogFileSize            int64         // the size of the log's files; with 0, an empty log takes its upstream's size
 
 	// MasterAddress is followed first; without it, the node looks for the master among its peers. MasterIsRocketMQ says that it is
 	// the raw address of a RocketMQ broker, whose log begins at RocketMQFirstOffset where that is known.
@@ -88,22 +88,22 @@ type Options struct {
 	ConfigSyncState func() epoch.ConfigSyncStatus
 	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
 	AwaitCoordinator func(ctx context.Context, epoch int64)
-	// Stopping reports, without waiting, whether the process is about to end. It may be nil.
-	Stopping func() bool
+	// IsStopping reports, without waiting, whether the process is about to end. It may be nil.
+	IsStopping func() bool
 	// DiskNearlyFull reports whether the log is about to need a file for which there is no space. It may be nil.
 	DiskNearlyFull func() bool
 
-	Recovery  Recovery
+	Recovery  RecoveryResult
 	BootID    string
-	Seeder    Seeder    // may be nil
-	Retention Retention // may be nil
+	Seeder    LogStartSeeder // may be nil
+	Retention Retention      // may be nil
 
 	MaxPutHoldTime time.Duration // how long a master holds puts back for a handover (30 s)
 
-	NewID  func() uint64
-	Log    *slog.Logger
-	Meter  metric.Meter
-	Tracer trace.Tracer // If it is nil, no spans are made.
+	NewEpochID func() uint64
+	Log        *slog.Logger
+	Meter      metric.Meter
+	Tracer     trace.Tracer // If it is nil, no spans are made.
 
 	neverConfirmsAlone bool // RefuseWithoutReplicas as it was configured
 }
@@ -111,7 +111,7 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	o.StartPeerWait = cmp.Or(o.StartPeerWait, 3*time.Second)
 	o.MaxPutHoldTime = cmp.Or(o.MaxPutHoldTime, 30*time.Second)
-	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
+	o.MaxFrameBytes = cmp.Or(o.MaxFrameBytes, 256<<10)
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
 	o.neverConfirmsAlone, o.RefuseWithoutReplicas = o.RefuseWithoutReplicas, o.RefuseWithoutReplicas || o.AutoFailover
@@ -123,11 +123,11 @@ func (o Options) withDefaults() Options {
 			return epoch.ConfigSyncStatus{State: epoch.SyncNotConfigured}
 		}
 	}
-	if o.Stopping == nil {
-		o.Stopping = func() bool { return false }
+	if o.IsStopping == nil {
+		o.IsStopping = func() bool { return false }
 	}
-	if o.NewID == nil {
-		o.NewID = randomID
+	if o.NewEpochID == nil {
+		o.NewEpochID = randomID
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return o
@@ -180,7 +180,7 @@ func (o Options) requiredAcks() int {
 	return 0
 }
 
-func (o Options) backoff() backoff.Backoff {
+func (o Options) newBackoff() backoff.Backoff {
 	b := backoff.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	if o.AutoFailover { // a master waits for its slaves for FailoverTimeout only
 		b.Max = min(b.Max, 2*o.electorConfig().HeartbeatInterval())

@@ -111,7 +111,7 @@ func (m *Manager) updateSoloMode(e *epoch.Elector, s epoch.LocalState) {
 	alone := e.IsSolo(s)
 	m.opts.Pair.Acks.SetAlone(alone)
 	if alone {
-		m.soloStarted.Send()
+		m.soloConfirmDue.Send()
 	}
 }
 
@@ -153,14 +153,14 @@ func (m *Manager) initPairAckLimit(alone bool, end int64) {
 		return
 	}
 	m.opts.Pair.Acks.Limit(end)
-	m.soloStarted.Send()
+	m.soloConfirmDue.Send()
 }
 
 // runSoloConfirmer confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends.
 func (m *Manager) runSoloConfirmer(ctx context.Context, confirmed *watermark.Mark) {
 	for {
 		select {
-		case <-m.soloStarted:
+		case <-m.soloConfirmDue:
 			m.confirmFlushedWhileSolo(ctx, confirmed)
 		case <-ctx.Done():
 			return
@@ -214,11 +214,11 @@ func (m *Manager) leadFactsWithWitness(state epoch.LeadFacts) epoch.LeadFacts {
 	return state
 }
 
-// awaitSoloMaster announces the stop of this slave, and keeps confirming puts until its master has gone on alone.
-func (m *Manager) awaitSoloMaster(ctx context.Context) {
+// awaitMasterGoesSolo announces the stop of this slave, and keeps confirming puts until its master has gone on alone.
+func (m *Manager) awaitMasterGoesSolo(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, soloWait)
 	defer cancel()
-	for !m.State().isLeader {
+	for !m.State().leadsLastEpoch {
 		h, err := m.peers.Promise(ctx, m.opts.Peers[0], m.promiseRequest(epochs.Key{}))
 		if err != nil || !h.WritableMaster || h.Ballot.ConfirmsAlone || m.opts.neverConfirmsAlone ||
 			!backoff.Sleep(ctx, soloPollPause) {

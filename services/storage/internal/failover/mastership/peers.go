@@ -39,7 +39,7 @@ func (s peerSet) withTimeout(d time.Duration) peerSet {
 
 // pollResult is what the peers said to one PromiseRequest.
 type pollResult struct {
-	Peers           []epoch.PeerState
+	States          []epoch.PeerState
 	Addresses       []string // the address of each entry of Peers
 	silentPeerTexts []string // the addresses of the peers without a valid answer, each with its error
 	// unlistedBy are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
@@ -96,7 +96,7 @@ func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerSt
 		if s.SeenNodeIDs != nil {
 			s.SeenNodeIDs.Store(h.NodeID, true)
 		}
-		r.Peers, r.Addresses = append(r.Peers, h), append(r.Addresses, s.Addresses[i])
+		r.States, r.Addresses = append(r.States, h), append(r.Addresses, s.Addresses[i])
 	}
 	return r
 }
@@ -157,18 +157,18 @@ func (r pollResult) MasterAddress() string {
 	return ""
 }
 
-// MasterEnd returns the end offset of the writable master's log, or 0.
-func (r pollResult) MasterEnd() int64 {
+// MasterLogEnd returns the end offset of the writable master's log, or 0.
+func (r pollResult) MasterLogEnd() int64 {
 	if i := r.masterIndex(); i >= 0 {
-		return r.Peers[i].End
+		return r.States[i].End
 	}
 	return 0
 }
 
 func (r pollResult) masterIndex() int {
 	best := -1
-	for i, h := range r.Peers {
-		if h.WritableMaster && (best < 0 || h.HighestEpoch().Number > r.Peers[best].HighestEpoch().Number) {
+	for i, h := range r.States {
+		if h.WritableMaster && (best < 0 || h.HighestEpoch().Number > r.States[best].HighestEpoch().Number) {
 			best = i
 		}
 	}
@@ -177,7 +177,7 @@ func (r pollResult) masterIndex() int {
 
 // AllEmpty reports whether no peer that responded has any history.
 func (r pollResult) AllEmpty() bool {
-	return !slices.ContainsFunc(r.Peers, func(h epoch.PeerState) bool { return !h.LacksHistory })
+	return !slices.ContainsFunc(r.States, func(h epoch.PeerState) bool { return !h.LacksHistory })
 }
 
 // SilentPeersText names the peers that did not respond, for the end of a remedy.
@@ -215,5 +215,5 @@ func unreachableCause(err error) string {
 	return strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:])
 }
 
-// identifyTimeout returns how long the probe of a caller's address may take, while that caller waits.
-func (s peerSet) identifyTimeout() time.Duration { return s.Timeout / 3 }
+// cloneProbeTimeout returns how long the probe of a caller's address may take, while that caller waits.
+func (s peerSet) cloneProbeTimeout() time.Duration { return s.Timeout / 3 }

@@ -56,8 +56,8 @@ type SlaveLinks interface {
 	InSyncChanged() *watermark.Mark
 }
 
-// Seeder fetches what a node has to know of the bytes before its log.
-type Seeder interface {
+// LogStartSeeder fetches what a node has to know of the bytes before its log.
+type LogStartSeeder interface {
 	// Seed is called before an empty log that begins at first, above 0, gets bytes from the upstream at addr. What it
 	// fetches is durable on return.
 	Seed(ctx context.Context, addr string, first int64) error

@@ -62,7 +62,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if r.Site.ToOtherSite && r.ProcessID == m.processID {
 		return h, errdefs.Invalid("address", "leads to the caller itself").WithRemedy("correct DNS, or the address")
 	}
-	if err := m.sites.receiveReport(ctx, r); err != nil {
+	if err := m.sites.receiveSiteReport(ctx, r); err != nil {
 		return h, err
 	}
 	if r.Site.ToOtherSite {
@@ -78,7 +78,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if err := m.checkNotClone(ctx, r); err != nil {
 		return h, err
 	}
-	unlisted := m.sites.observeClaim(ctx, r)
+	unlisted := m.sites.observeMasterClaim(ctx, r)
 	if m.opts.AutoFailover && r.Epoch.Number == 0 {
 		h = m.onHeartbeat(r)
 		h.CallerUnlisted = unlisted
@@ -91,15 +91,15 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if err = m.callActor(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.GroupSize() > 1 {
 		set := m.peers
 		set.Timeout /= 3 // The caller waits for the answer meanwhile.
-		call.peers = set.Poll(ctx).Peers
+		call.peers = set.Poll(ctx).States
 		err = m.callActor(ctx, call)
 	}
 	call.state.CallerUnlisted = unlisted
 	return call.state, err
 }
 
-// promise promises the epoch of r if the lineage and the peers' states allow it.
-func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
+// decideAndPromise promises the epoch of r if the lineage and the peers' states allow it.
+func (m *Manager) decideAndPromise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
 	if r.Epoch.Number > 0 && m.lineage.Epochs.IsOfOtherGroup(m.log.End(), r.FirstEpoch) {
 		return h, unrelatedLogsError(r.FirstEpoch, m.lineage.Epochs.First())
 	}
@@ -166,7 +166,7 @@ func (m *Manager) ownPeerState(r epoch.PromiseRequest) epoch.PeerState {
 		ProcessID: m.processID, WitnessProcessID: m.witnessCloneCheck.answeringProcessID(), ClockMillis: s.Now.UnixMilli(),
 	}
 	if h.ListsNoPeers = m.peers.GroupSize() == 1; m.sites.agreesOnSites(r.Site) {
-		h.Site = m.sites.reportFor(r.Site.Address)
+		h.Site = m.sites.siteReportFor(r.Site.Address)
 	}
 	if r := m.state.divergentMaster; s.Now.Sub(r.calledAt) <= divergentMasterTTL {
 		h.UnlistedMasterAddr = r.address

@@ -56,8 +56,8 @@ func (m *Manager) Promote(ctx context.Context, force bool) (PromoteResult, error
 	return m.promote(ctx, force, false)
 }
 
-// Depose is a forced Promote that a standby carries out although it reaches a master that serves.
-func (m *Manager) Depose(ctx context.Context) (PromoteResult, error) {
+// PromoteAndDepose is a forced Promote that a standby carries out although it reaches a master that serves.
+func (m *Manager) PromoteAndDepose(ctx context.Context) (PromoteResult, error) {
 	return m.promote(ctx, true, true)
 }
 
@@ -69,7 +69,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		return PromoteResult{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
 	}
 	defer m.promoting.Store(false)
-	if st := m.State(); st.isLeader {
+	if st := m.State(); st.leadsLastEpoch {
 		at := st.promoteResult()
 		at.AlreadyMaster = true
 		return at, nil
@@ -86,15 +86,15 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		return PromoteResult{}, err
 	}
 	if !force {
-		if err := m.sites.checkListed(ctx, r); err != nil {
+		if err := m.sites.checkListedByGroup(ctx, r); err != nil {
 			return PromoteResult{}, err
 		}
-	} else if m.sites.isUnlisted(r) {
+	} else if m.sites.isUnlistedStandby(r) {
 		return m.sites.promoteUnlistedStandby(ctx, s, r, depose)
 	}
 	planned := false
 	if addr := r.MasterAddress(); addr != "" && !s.Lineage.Role.IsMaster() {
-		release, err := m.drainAndCatchUp(ctx, addr, r.MasterEnd())
+		release, err := m.drainAndCatchUp(ctx, addr, r.MasterLogEnd())
 		switch {
 		case err == nil:
 			planned = true
@@ -130,7 +130,7 @@ func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadF
 	q := &leadFactsQuery{}
 	err := m.callActor(ctx, q)
 	s := q.state
-	s.IsPromotion, s.Force, s.StartWaitOver, s.Peers = true, force, true, r.Peers
+	s.IsPromotion, s.Force, s.StartWaitOver, s.Peers = true, force, true, r.States
 	return s, r, err
 }
 
@@ -159,7 +159,7 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 // requestDrain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a
 // change just now, gets a while to do so.
 func (m *Manager) requestDrain(ctx context.Context, addr string) (end int64, release func(), err error) {
-	pause := m.opts.backoff()
+	pause := m.opts.newBackoff()
 	until := time.Now().Add(catchUpWait)
 	for {
 		end, release, err = m.peers.Drain(ctx, addr, m.drainRequest())
@@ -226,7 +226,7 @@ func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadFacts, r pollRes
 	case <-ctx.Done():
 	}
 	m.notifyActor(ctx, promoteCallerLeft{})
-	if st := m.State(); !st.isLeader {
+	if st := m.State(); !st.leadsLastEpoch {
 		return ErrHalfWay.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
 	}
 	return nil

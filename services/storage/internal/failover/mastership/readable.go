@@ -19,7 +19,7 @@ type Acks interface {
 func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
 	changes := acks.InSyncChanged()
 	for ctx.Err() == nil {
-		// advanceByWatermarks waits on one watermark; a change of the slaves in sync may make it the wrong one.
+		// advanceReadableByMarks waits on one watermark; a change of the slaves in sync may make it the wrong one.
 		wctx, cancel := context.WithCancel(ctx)
 		seen := changes.Load()
 		var wg sync.WaitGroup
@@ -30,14 +30,14 @@ func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.MasterProg
 				}
 			})
 		}
-		advanceByWatermarks(wctx, log, acks, p)
+		advanceReadableByMarks(wctx, log, acks, p)
 		cancel()
 		wg.Wait()
 	}
 }
 
-// advanceByWatermarks raises Readable until ctx ends. Each pass waits for the watermark that holds it back.
-func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
+// advanceReadableByMarks raises Readable until ctx ends. Each pass waits for the watermark that holds it back.
+func advanceReadableByMarks(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
 	written, flushed := log.Written(), log.Flushed()
 	acked := written
 	if p.SyncMaster {

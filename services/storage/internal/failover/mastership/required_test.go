@@ -169,7 +169,7 @@ func TestRequiredIsChangedNodeByNode(t *testing.T) {
 				text += "x|"
 				c.same(text)
 				wait(6 * time.Second) // the master looks every 5 s
-				if other := m.m.State().DifferingRequiredByPeer; len(other) != []int{0, 2, 1}[i] || i > 0 && other[int64(i)] != to[1] {
+				if other := m.m.State().DifferingPeerRequiredSlaves; len(other) != []int{0, 2, 1}[i] || i > 0 && other[int64(i)] != to[1] {
 					t.Errorf("after the restart of node %d others have %v", i, other)
 				}
 				c.nodes[1].promote(false)

@@ -16,14 +16,14 @@ import (
 // errFullResync makes a session ask again, for the entire log of its upstream.
 var errFullResync = errors.New("a truncation would lose waiting messages")
 
-// refusalError is an upstream's REFUSE or REVOKE, or a slave's rejection of an answer.
-type refusalError struct{ err *errdefs.Error }
+// linkRefusedError is an upstream's REFUSE or REVOKE, or a slave's rejection of an answer.
+type linkRefusedError struct{ err *errdefs.Error }
 
-func (r *refusalError) Error() string { return r.err.Error() }
-func (r *refusalError) Unwrap() error { return r.err }
+func (r *linkRefusedError) Error() string { return r.err.Error() }
+func (r *linkRefusedError) Unwrap() error { return r.err }
 
-func refuseLink(reason, remedy string) error {
-	return &refusalError{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
+func linkRefusal(reason, remedy string) error {
+	return &linkRefusedError{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
 // followPurpose is why a node is followed. The zero value is for the configured upstream, master or not.
@@ -38,7 +38,7 @@ type followPurpose struct {
 // runFollowSession runs one replication link to its end: the handshake, a comparison by checksums if the histories have
 // no common epoch, a truncation if needed, and the stream.
 func (m *Manager) runFollowSession(ctx context.Context, addr string, why followPurpose) (err error) {
-	ctx, steps := m.traceLink(ctx, addr)
+	ctx, steps := m.newLinkTrace(ctx, addr)
 	defer func() { steps.end(ctx, err) }()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -63,7 +63,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 		}
 		steps.recordAnswer(own, a)
 		p := epoch.DecideFollowPlan(own, a)
-		if want := m.opts.FileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
+		if want := m.opts.LogFileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
 			p = epoch.FollowPlan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
 				"mappedFileSizeCommitLog is %d here, and the upstream's files have %d bytes: set it to that, or leave it out to take that", want, a.FileSize)}
 		}
@@ -79,7 +79,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 			if why.requiresMaster && p.Reason == epoch.ReasonStaleEpoch {
 				steps.discard() // In an ordinary change, a slave that has just promised asks the old master once more.
 			}
-			return refuseLink(p.Reason, p.Remedy)
+			return linkRefusal(p.Reason, p.Remedy)
 		case gone:
 			return ErrNoUpstream
 		case p.CompareLogs:
@@ -115,7 +115,7 @@ func (m *Manager) applyPlanAndStream(
 	}
 	err = m.receiveStream(ctx, addr, fs, a, p, own.CopiesToLead, steps)
 	if errors.Is(err, errCopied) && own.Lineage.Complete() { // The node has exchanged its log for a better-ranked one.
-		m.awaitCatchUpAndSave(ctx, p.NextLineage, a.End)
+		m.markCompleteWhenCaughtUp(ctx, p.NextLineage, a.End)
 	}
 	return err
 }
@@ -139,13 +139,13 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.opts.OwnAddress, DownstreamIDs: below,
 		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.ReportedFirstOffset(), FileSize: own.FileSize,
 		AnswersWithProcessID: true,
-		MaxFrame:             m.opts.MaxFrame, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
+		MaxFrame:             m.opts.MaxFrameBytes, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
 	}
 	var err error
-	if req.TailChecksum, req.TailSize, err = m.checksums.sumTail(ctx, req.First, own.End); err != nil {
+	if req.TailChecksum, req.TailSize, err = m.checksummer.sumTail(ctx, req.First, own.End); err != nil {
 		return nil, epoch.FollowAnswer{}, err
 	}
-	m.updateUpstream(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
+	m.updateUpstream(func(up *UpstreamLink) { up.Address, up.State = addr, replication.LinkConnecting }, "")
 	fs, err := m.peers.Follow(ctx, addr, req)
 	if err != nil {
 		return nil, epoch.FollowAnswer{}, fmt.Errorf("follow: %w", err)
@@ -168,7 +168,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	if p.Truncate && m.opts.Retention != nil {
 		resume := m.opts.Retention.Pause()
 		defer resume()
-		if err := m.checkTruncationKeepsDelayed(p.NewEnd, a.FirstOffset); err != nil {
+		if err := m.checkNoDelayedMessageLost(p.NewEnd, a.FirstOffset); err != nil {
 			return err
 		}
 	}
@@ -182,7 +182,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		err := m.log.Rollback(p.RollbackFrom, a.Epochs.Last().Epoch, m.opts.MaxRollbackBytes)
 		switch full := errdefs.ReasonOf(err) == epoch.ReasonRollbackFull; {
 		case full && !m.opts.AllowDataLoss:
-			return refuseLink(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
+			return linkRefusal(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
 				"raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
 				p.RollbackFrom, own.End))
 		case full:
@@ -201,19 +201,19 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	}
 	if p.Reset && 0 < own.End && own.End < p.NewEnd {
 		m.slog.Warn("the upstream has removed what this log lacks: it starts anew", "end", own.End, "first", p.NewEnd)
-		m.updateUpstream(func(up *Upstream) { up.MissedRange = MissedLogRange{own.End, p.NewEnd, time.Now()} }, "")
+		m.updateUpstream(func(up *UpstreamLink) { up.MissedRange = MissedLogRange{own.End, p.NewEnd, time.Now()} }, "")
 	}
 	if (p.Truncate || p.Reset) && own.End > own.FirstOffset {
 		dropped := droppedBytes(own, p, kept)
 		m.slog.Warn("log truncated", "from", own.End, "to", p.NewEnd, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
-		m.updateUpstream(func(up *Upstream) { up.DiscardedLogBytes += dropped }, "")
+		m.updateUpstream(func(up *UpstreamLink) { up.DiscardedLogBytes += dropped }, "")
 	}
 	return m.callActor(ctx, linkStarted{p.NextLineage, a.PathToMaster})
 }
 
-// checkTruncationKeepsDelayed returns errFullResync if a truncation would make a message wait again that this node has
+// checkNoDelayedMessageLost returns errFullResync if a truncation would make a message wait again that this node has
 // removed, and that the upstream may still have. As the next master, this node would never deliver that message.
-func (m *Manager) checkTruncationKeepsDelayed(to, upstreamFirst int64) error {
+func (m *Manager) checkNoDelayedMessageLost(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
 		return nil
@@ -241,7 +241,7 @@ func droppedBytes(own epoch.SlaveState, p epoch.FollowPlan, kept bool) int64 {
 // compareLogs finds by checksums how far this log and the log at addr are equal.
 func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPlan) (int64, error) {
 	m.slog.Info("comparing logs", "upstream", addr, "from", p.CompareFrom, "to", p.CompareTo)
-	equal, err := m.checksums.findDivergence(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
+	equal, err := m.checksummer.findDivergence(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
 		ctx, cancel := context.WithTimeout(ctx, checksumTimeout)
 		defer cancel()
 		return m.peers.RangeChecksum(ctx, addr, from, to, blockSize)
@@ -261,7 +261,7 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 		return equal, nil
 	}
 	if !m.opts.AllowDataLoss {
-		return 0, refuseLink(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
+		return 0, linkRefusal(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
 			"Start in an empty folder; only where what is here may go, set allowDataLoss")
 	}
 	return epoch.NothingEqual, nil
@@ -303,20 +303,20 @@ func (m *Manager) receiveStream(
 	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.LinkToken, Frame: int(a.FrameSize), TLS: a.RequiresTLS}
 	traceCatchUp := steps.catchUpWatcher(&args, a.End)
 	if copying {
-		return m.pullStreamWith(ctx, args, traceCatchUp, func(ctx context.Context) {
+		return m.pullStreamWithTasks(ctx, args, traceCatchUp, func(ctx context.Context) {
 			if m.log.Written().Wait(ctx, a.End) == nil {
 				cancel(errCopied)
 			}
 		})
 	}
-	return m.pullStreamWith(ctx, args,
+	return m.pullStreamWithTasks(ctx, args,
 		func(ctx context.Context) { trackUpstreamReadable(ctx, m.log, learned) },
-		func(ctx context.Context) { m.awaitCatchUpAndSave(ctx, p.NextLineage, p.CatchUpEnd) },
+		func(ctx context.Context) { m.markCompleteWhenCaughtUp(ctx, p.NextLineage, p.CatchUpEnd) },
 		m.watchLinkStall, traceCatchUp)
 }
 
-// pullStreamWith receives the stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
-func (m *Manager) pullStreamWith(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
+// pullStreamWithTasks receives the stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
+func (m *Manager) pullStreamWithTasks(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	for _, f := range beside {
@@ -341,15 +341,15 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 		switch a.Action {
 		case epoch.ActionProgress:
 			learned.Advance(a.ReadableEnd)
-			m.updateUpstream(func(up *Upstream) {
+			m.updateUpstream(func(up *UpstreamLink) {
 				up.End, up.ReadableEnd, up.LastAnswerAt = max(up.End, a.End), max(up.ReadableEnd, a.ReadableEnd), time.Now()
 				up.FirstOffset = a.FirstOffset
 			}, "")
 			progress(a)
 		case epoch.ActionRevoke, epoch.ActionRefuse:
-			return refuseLink(a.Reason, a.Remedy)
+			return linkRefusal(a.Reason, a.Remedy)
 		default:
-			return refuseLink(epoch.ReasonBadAnswer, "run the same version on both nodes")
+			return linkRefusal(epoch.ReasonBadAnswer, "run the same version on both nodes")
 		}
 	}
 }
@@ -382,7 +382,7 @@ func (m *Manager) watchLinkStall(ctx context.Context) {
 			return
 		}
 		end := m.log.End()
-		m.updateUpstream(func(up *Upstream) {
+		m.updateUpstream(func(up *UpstreamLink) {
 			if end == last && end < up.End {
 				up.State, up.Reason, up.Remedy = replication.LinkStalled, "STALLED", "look at the network and at the upstream's Status; the link begins again by itself when it breaks"
 			} else {

@@ -25,7 +25,7 @@ type SiteController struct {
 	node         localNode
 	opts         Options
 	log          Log
-	links        SlaveLinks
+	slaveLinks   SlaveLinks
 	peers        peerSet
 	stateFiles   *statefile.Files
 	slog         *slog.Logger
@@ -37,13 +37,13 @@ type SiteController struct {
 	mu    *sync.Mutex
 	state *State
 
-	remotes        []*remoteNode // The list does not change after Open.
-	reconcileDue   syncx.Wakeup  // It makes the actor call reconcile.
-	otherSiteAsked chan struct{} // It is closed when the first calls to the other site have ended.
+	remotes              []*remoteNode // The list does not change after Open.
+	reconcileDue         syncx.Wakeup  // It makes the actor call reconcile.
+	firstRemoteCallsDone chan struct{} // It is closed when the first calls to the other site have ended.
 
 	// Only the actor uses the following.
 	savedRecord      *statefile.SiteRecord // It is nil while the content of the file is not known.
-	role             siteRole              // the node's role when reconcile last ran
+	reconciledRole   siteRole              // the node's role when reconcile last ran
 	lastRemoteMaster knownMaster           // the last master that was found at the other site
 }
 
@@ -69,10 +69,10 @@ type localNode interface {
 
 // siteState is the part of State that only the SiteController changes.
 type siteState struct {
-	site            statefile.SiteRecord
-	siteChangedAt   time.Time // when the node last learned of a new generation
-	promotionEpoch  int64     // the number of the epoch with which a standby has become master, or 0
-	divergentMaster divergentMaster
+	site                statefile.SiteRecord
+	generationChangedAt time.Time // when the node last learned of a new generation
+	promotionEpoch      int64     // the number of the epoch with which a standby has become master, or 0
+	divergentMaster     divergentMaster
 }
 
 // saveAgeEvery is how often a node that copies the other site saves when it was last caught up.
@@ -134,8 +134,8 @@ func (c *SiteController) loadRecord() error {
 	if r.CurrentAt.After(time.Now()) { // The clock was wrong then, or is now.
 		r.CurrentAt = time.Time{}
 	}
-	r.Standby, r.Drill, r.Unlisted = o.IsStandby, o.Drill, r.Unlisted && c.opts.mayBeUnlisted()
-	c.savedRecord, c.role = &saved, siteRole{r.Generation, r.FollowsOtherSite(st.Lineage.Epochs, r.Standby)}
+	r.Standby, r.Drill, r.Unlisted = o.IsStandby, o.Drill, r.Unlisted && c.opts.mayBeUnlistedStandby()
+	c.savedRecord, c.reconciledRole = &saved, siteRole{r.Generation, r.FollowsOtherSite(st.Lineage.Epochs, r.Standby)}
 	c.node.updateState(func(s *State) { s.site = r })
 	c.initRemotes(r.Replaced)
 	if r.Drill { // Otherwise the node starts on a full disk too, and reconcile saves the record later.
@@ -183,7 +183,7 @@ func (c *SiteController) adoptGeneration(site epoch.Site) {
 	c.node.publishPutRefusal()
 	c.reconcileDue.Send()
 	if site.Generation > was.Generation {
-		c.state.siteChangedAt = time.Now()
+		c.state.generationChangedAt = time.Now()
 		c.slog.Info("a new generation begins", "generation", site.Generation, "at_this_site", !site.Elsewhere)
 		c.node.restartElectionTimer()
 	}
@@ -206,8 +206,8 @@ func (c *SiteController) commitGeneration(site epoch.Site) error {
 	return c.reconcile()
 }
 
-// handleCall carries out a siteCall. isDrained says that this master holds its puts back.
-func (c *SiteController) handleCall(call siteCall, isDrained bool) error {
+// handleSiteCall carries out a siteCall. isDrained says that this master holds its puts back.
+func (c *SiteController) handleSiteCall(call siteCall, isDrained bool) error {
 	st := c.node.State()
 	site := st.site.Site
 	switch asked := call.report; {
@@ -238,15 +238,15 @@ func (c *SiteController) reconcile() error {
 	source, role := c.remoteMaster(), siteRole{site.Generation, site.FollowsOtherSite(st.Lineage.Epochs, site.Standby)}
 	err := cmp.Or(c.saveRecord(site, saveAgeEvery), c.endOutdatedRole(site.Site, source))
 	switch {
-	case c.node.State().isLeader:
-	case role != c.role:
+	case c.node.State().leadsLastEpoch:
+	case role != c.reconciledRole:
 		c.node.stopTask(errSiteChanged)
 		c.node.dropFollowers(errSiteChanged)
 		c.node.updateState(func(s *State) { s.MasterAddress, s.Upstream.Address = "", "" })
 	case role.followsOtherSite && source.addr != "" && source != c.lastRemoteMaster:
 		c.node.stopTask(errMasterChanged)
 	}
-	c.role, c.lastRemoteMaster = role, cmp.Or(source, c.lastRemoteMaster)
+	c.reconciledRole, c.lastRemoteMaster = role, cmp.Or(source, c.lastRemoteMaster)
 	return err
 }
 
@@ -254,16 +254,16 @@ func (c *SiteController) reconcile() error {
 // keeps its role during a planned switch, because no node would elect it again if the standby gave the generation back.
 func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (err error) {
 	st := c.node.State()
-	outdated := site.Elsewhere || st.isLeader && site.IsNewerThanLog(st.Lineage.Epochs)
+	outdated := site.Elsewhere || st.leadsLastEpoch && site.IsNewerThanLog(st.Lineage.Epochs)
 	replaced := site.Elsewhere && (c.opts.Sites.IsStandby || !site.Joined || source.addr != "")
 	switch {
-	case st.isLeader && !outdated && c.isRefusedByOtherSite():
+	case st.leadsLastEpoch && !outdated && c.isRefusedAsClone():
 		err = c.node.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
 	case !st.Lineage.Role.IsMaster() || !outdated:
 		return nil
 	case c.opts.AutoFailover || replaced:
 		err = c.node.stepDown(epoch.AfterStepDown(st.Lineage), errSiteChanged)
-	case st.isLeader:
+	case st.leadsLastEpoch:
 		err = c.node.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
 	default:
 		return nil
@@ -274,20 +274,20 @@ func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (e
 	return err
 }
 
-// findUpstream returns the master that a node of the site that does not serve has to follow, or why there is none.
-func (c *SiteController) findUpstream(ctx context.Context) (address string, err error) {
+// findRemoteUpstream returns the master that a node of the site that does not serve has to follow, or why there is none.
+func (c *SiteController) findRemoteUpstream(ctx context.Context) (address string, err error) {
 	if !c.opts.Sites.hasStandby() { // It may be that no node calls this one when the generation comes back.
 		c.peers.Poll(ctx)
-		c.askUpstream(ctx, c.peers)
+		c.fetchUpstreamState(ctx, c.peers)
 	}
 	st, source := c.node.State(), c.remoteMaster()
 	switch {
 	case st.site.Drill:
 		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.opts.OwnAddress)
 	case !c.opts.Sites.hasStandby():
-		return "", refuseLink(epoch.ReasonFenced, remedyUnknownStandby)
+		return "", linkRefusal(epoch.ReasonFenced, remedyUnknownStandby)
 	case !st.site.FollowsOtherSite(st.Lineage.Epochs, st.site.Standby):
-		return "", refuseLink(epoch.ReasonFenced, fencedRemedy(c.opts.OwnAddress, st.site.Standby))
+		return "", linkRefusal(epoch.ReasonFenced, fencedRemedy(c.opts.OwnAddress, st.site.Standby))
 	case source.addr == "" || st.Role.IsMaster():
 		return "", ErrNoUpstream.WithRemedy("%s", c.silentSiteRemedy())
 	}

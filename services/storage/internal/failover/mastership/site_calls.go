@@ -31,27 +31,27 @@ type remoteNode struct {
 	callDue syncx.Wakeup
 
 	// SiteController.mu guards the following.
-	state      epoch.PeerState // the node's last answer
-	answeredAt time.Time       // when that answer was asked for
-	err        error           // the error of the last call
-	progress   copyProgress    // how far the copying site is behind
+	state       epoch.PeerState // the node's last answer
+	answeredAt  time.Time       // when that answer was asked for
+	lastCallErr error           // the error of the last call
+	lag         lagTracker      // how far the copying site is behind
 }
 
 func (r *remoteNode) responds() bool { return time.Since(r.answeredAt) < remoteAnswerTTL }
 
-// copyProgress measures replication lag as a time, from the local clock and samples of the ends of both logs.
-type copyProgress struct {
+// lagTracker measures replication lag as a time, from the local clock and samples of the ends of both logs.
+type lagTracker struct {
 	sampledSourceEnd      int64
 	sampledAt, caughtUpAt time.Time
 }
 
 // observe returns the last time at which the source had no more than the copy has now.
-func (p *copyProgress) observe(at time.Time, source, copied int64) time.Time {
+func (p *lagTracker) observe(at time.Time, source, copied int64) time.Time {
 	switch {
 	case copied >= source:
-		*p = copyProgress{source, at, at}
+		*p = lagTracker{source, at, at}
 	case copied >= p.sampledSourceEnd:
-		*p = copyProgress{source, at, p.sampledAt}
+		*p = lagTracker{source, at, p.sampledAt}
 	case source < p.sampledSourceEnd: // The source was truncated.
 		p.sampledSourceEnd, p.sampledAt = source, at
 	}
@@ -67,7 +67,7 @@ func (c *SiteController) initRemotes(replaced []string) {
 		}
 	}
 	if len(c.opts.Sites.Remotes) == 0 {
-		close(c.otherSiteAsked)
+		close(c.firstRemoteCallsDone)
 	}
 }
 
@@ -81,7 +81,7 @@ func (c *SiteController) isCrossSite(address string) bool {
 }
 
 // hasAskedOtherSite reports whether the first calls to the other site have ended.
-func (c *SiteController) hasAskedOtherSite() bool { return syncx.IsClosed(c.otherSiteAsked) }
+func (c *SiteController) hasAskedOtherSite() bool { return syncx.IsClosed(c.firstRemoteCallsDone) }
 
 // siteReportingPeers exchanges a SiteReport in each Promise, so that a request for a vote also passes on a fence.
 type siteReportingPeers struct {
@@ -93,7 +93,7 @@ type siteReportingPeers struct {
 func (p siteReportingPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
 	c, asked := p.sites, r.Site
 	c.mu.Lock()
-	r.Site = c.reportFor(addr)
+	r.Site = c.siteReportFor(addr)
 	hasLeft := c.state.site.Unlisted && slices.Contains(c.state.site.Replaced, addr)
 	c.mu.Unlock()
 	r.Site.SwitchEpochID, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpochID, asked.SwitchEnd, hasLeft || r.Site.ToOtherSite
@@ -104,7 +104,7 @@ func (p siteReportingPeers) Promise(ctx context.Context, addr string, r epoch.Pr
 	}
 	h, err := p.Peers.Promise(ctx, addr, r)
 	if err == nil && h.Site.Address != "" {
-		c.applyReport(h.Site, c.isPeerOrRemote(addr))
+		c.applySiteReport(h.Site, c.isPeerOrRemote(addr))
 	}
 	return h, err
 }
@@ -113,8 +113,8 @@ func (c *SiteController) isPeerOrRemote(address string) bool {
 	return c.isConfiguredRemote(address) || slices.Contains(c.opts.Peers, address)
 }
 
-// reportFor returns what this node tells the one at an address, which may be nothing. c.mu is held.
-func (c *SiteController) reportFor(to string) epoch.SiteReport {
+// siteReportFor returns what this node tells the one at an address, which may be nothing. c.mu is held.
+func (c *SiteController) siteReportFor(to string) epoch.SiteReport {
 	s, o, crosses := c.state, c.opts.Sites, c.isCrossSite(to)
 	if !crosses && s.site.Generation == 0 {
 		return epoch.SiteReport{}
@@ -144,15 +144,15 @@ func (c *SiteController) agreesOnSites(n epoch.SiteReport) bool {
 	return !c.opts.Sites.IsStandby && !c.isCrossSite(n.Address)
 }
 
-func (c *SiteController) applyReport(n epoch.SiteReport, listed bool) {
+func (c *SiteController) applySiteReport(n epoch.SiteReport, listed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.adoptGeneration(c.state.site.AfterReport(c.state.Lineage, c.log.End(), n, listed))
 }
 
-// receiveReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and a
+// receiveSiteReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and a
 // candidate on the end of a fence, so these callers wait until the actor has saved the generation.
-func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseRequest) error {
+func (c *SiteController) receiveSiteReport(ctx context.Context, r epoch.PromiseRequest) error {
 	n := r.Site
 	if n.Address == "" || !c.agreesOnSites(n) {
 		return nil
@@ -160,7 +160,7 @@ func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseReque
 	if err := c.checkRemoteNotClone(ctx, r); err != nil {
 		return err
 	}
-	c.applyReport(n, c.isPeerOrRemote(n.Address))
+	c.applySiteReport(n, c.isPeerOrRemote(n.Address))
 	if n.SwitchEpochID == 0 && r.Epoch.Number == 0 && (!n.ToOtherSite || n.Elsewhere || c.opts.Sites.IsStandby) {
 		return nil
 	}
@@ -173,7 +173,7 @@ func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseReque
 // observeRemoteClaim lets the MasterClaim of the other site stop this master if no generation can fence it.
 func (c *SiteController) observeRemoteClaim(ctx context.Context, r epoch.PromiseRequest) {
 	if r.Site.Generation == 0 || !c.agreesOnSites(r.Site) {
-		c.observeClaim(ctx, r)
+		c.observeMasterClaim(ctx, r)
 	}
 }
 
@@ -185,14 +185,14 @@ func (c *SiteController) watchOtherSite(ctx context.Context) {
 	for _, r := range c.remotes {
 		first.Add(1)
 		all.Go(func() {
-			c.askRemote(ctx, r)
+			c.pollRemote(ctx, r)
 			first.Done()
 			c.watchRemote(ctx, r)
 		})
 	}
 	if len(c.opts.Sites.Remotes) > 0 {
 		first.Wait()
-		close(c.otherSiteAsked)
+		close(c.firstRemoteCallsDone)
 	}
 	var listing listedCheckState
 	for backoff.Sleep(ctx, remoteInterval) {
@@ -204,7 +204,7 @@ func (c *SiteController) watchOtherSite(ctx context.Context) {
 func (c *SiteController) watchRemote(ctx context.Context, r *remoteNode) {
 	for {
 		pause := remoteInterval
-		if time.Since(c.node.State().siteChangedAt) < remoteAnswerTTL {
+		if time.Since(c.node.State().generationChangedAt) < remoteAnswerTTL {
 			pause = remoteFastInterval
 		}
 		select {
@@ -213,17 +213,17 @@ func (c *SiteController) watchRemote(ctx context.Context, r *remoteNode) {
 		case <-ctx.Done():
 			return
 		}
-		c.askRemote(ctx, r)
+		c.pollRemote(ctx, r)
 	}
 }
 
-// askRemote calls a node of the other site, records the outcome, and reports whether the node has answered.
-func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.PeerState, bool) {
+// pollRemote calls a node of the other site, records the outcome, and reports whether the node has answered.
+func (c *SiteController) pollRemote(ctx context.Context, r *remoteNode) (epoch.PeerState, bool) {
 	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	last := st.Lineage.Epochs.Last().Key()
-	if req.FirstEpoch = st.Lineage.Epochs.First(); st.isLeader && slices.Contains(st.site.Replaced, r.address) {
+	if req.FirstEpoch = st.Lineage.Epochs.First(); st.leadsLastEpoch && slices.Contains(st.site.Replaced, r.address) {
 		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
-		req.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.opts.OwnAddress, true)
+		req.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.logEndForClaim(st), promotion, c.opts.OwnAddress, true)
 	}
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
@@ -234,16 +234,16 @@ func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.Pe
 	if ctx.Err() != nil || sent.Before(r.answeredAt) {
 		return h, err == nil
 	}
-	if r.err = err; err != nil {
+	if r.lastCallErr = err; err != nil {
 		return h, false
 	}
 	r.state, r.answeredAt = h, sent
 	switch {
 	case h.Epochs.Last().Key() != last:
-	case st.isLeader:
-		r.progress.observe(sent, c.log.End(), h.End)
+	case st.leadsLastEpoch:
+		r.lag.observe(sent, c.log.End(), h.End)
 	case h.WritableMaster:
-		c.state.recordCaughtUp(r.progress.observe(sent, h.End, c.log.End()))
+		c.state.recordCaughtUp(r.lag.observe(sent, h.End, c.log.End()))
 	}
 	c.reconcileDue.Send()
 	return h, true
@@ -255,8 +255,8 @@ func (s *State) recordCaughtUp(at time.Time) {
 	}
 }
 
-// askOtherSite calls all nodes of the other site, and returns once wanted of them have given an answer that counts.
-func (c *SiteController) askOtherSite(
+// pollOtherSite calls all nodes of the other site, and returns once wanted of them have given an answer that counts.
+func (c *SiteController) pollOtherSite(
 	ctx context.Context, wanted int, counts func(epoch.PeerState) bool,
 ) (found pollResult) {
 	ctx, cancel := context.WithCancel(tracing.Untraced(ctx))
@@ -265,13 +265,13 @@ func (c *SiteController) askOtherSite(
 	var all sync.WaitGroup
 	for _, r := range c.remotes {
 		all.Go(func() {
-			if h, ok := c.askRemote(ctx, r); ok && counts(h) {
+			if h, ok := c.pollRemote(ctx, r); ok && counts(h) {
 				mu.Lock()
 				defer mu.Unlock()
-				if slices.ContainsFunc(found.Peers, func(p epoch.PeerState) bool { return p.NodeID == h.NodeID }) {
+				if slices.ContainsFunc(found.States, func(p epoch.PeerState) bool { return p.NodeID == h.NodeID }) {
 					return // An outdated name has led to the same node.
 				}
-				if found.Peers, found.Addresses = append(found.Peers, h), append(found.Addresses, r.address); len(found.Addresses) >= wanted {
+				if found.States, found.Addresses = append(found.States, h), append(found.Addresses, r.address); len(found.Addresses) >= wanted {
 					cancel()
 				}
 			}
@@ -304,15 +304,15 @@ func (c *SiteController) checkRemoteNotClone(ctx context.Context, r epoch.Promis
 	caller := clonecheck.Caller{
 		NodeID: r.NodeID, Address: r.Site.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP, AddressUnlisted: true,
 	}
-	verdict := c.cloneChecker.Check(ctx, caller, c.peers.identifyTimeout())
+	verdict := c.cloneChecker.Check(ctx, caller, c.peers.cloneProbeTimeout())
 	if verdict == clonecheck.Listed {
 		c.cloneChecker.RecordAdmission(caller)
 	}
 	return c.cloneChecker.Admit(caller, verdict, false)
 }
 
-// isRefusedByOtherSite reports whether this process has no peers, and all nodes that answer it take it for a copy.
-func (c *SiteController) isRefusedByOtherSite() bool {
+// isRefusedAsClone reports whether this process has no peers, and all nodes that answer it take it for a copy.
+func (c *SiteController) isRefusedAsClone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.peers.GroupSize() == 1 && c.cloneStatus.refusal() != nil && !slices.ContainsFunc(c.remotes, (*remoteNode).responds)

@@ -52,8 +52,8 @@ func siteRefusal(reason, remedy string, args ...any) error {
 	return ErrSiteNotChanged.With("reason", reason).WithRemedy(remedy, args...)
 }
 
-// withCause gives an error the reason and the remedy of its cause.
-func withCause(e *errdefs.Error, cause error) error {
+// withReasonOf gives an error the reason and the remedy of its cause.
+func withReasonOf(e *errdefs.Error, cause error) error {
 	reason := reasonOf(cause)
 	if c := errdefs.As(cause); c != nil {
 		reason = cmp.Or(c.Meta["reason"], reason)
@@ -71,14 +71,14 @@ func masterServesError(e *errdefs.Error, addr string) error {
 		"To stop it and give up what only it has, add --depose", addr)
 }
 
-// forceGeneration takes the next generation without the consent of the other site.
-func (c *SiteController) forceGeneration(ctx context.Context, refusal *errdefs.Error, depose bool) error {
+// forceNextGeneration takes the next generation without the consent of the other site.
+func (c *SiteController) forceNextGeneration(ctx context.Context, refusal *errdefs.Error, depose bool) error {
 	c.cloneStatus.forgetRefusals()
-	if r := c.askOtherSite(ctx, 1, isServingMaster); len(r.Addresses) > 0 && !depose {
+	if r := c.pollOtherSite(ctx, 1, isServingMaster); len(r.Addresses) > 0 && !depose {
 		return masterServesError(refusal, r.Addresses[0])
 	}
 	if duplicate := c.cloneStatus.refusal(); duplicate != nil {
-		return withCause(refusal, duplicate)
+		return withReasonOf(refusal, duplicate)
 	}
 	if ctx.Err() != nil { // The other site had no time to answer.
 		return context.Cause(ctx)
@@ -107,7 +107,7 @@ func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool)
 	case len(st.Lineage.Epochs) == 0:
 		return ErrNotPromoted.With("reason", "NO_COPY").WithRemedy(remedyNoCopy)
 	}
-	return c.forceGeneration(ctx, ErrNotPromoted, depose)
+	return c.forceNextGeneration(ctx, ErrNotPromoted, depose)
 }
 
 // runSiteCommand runs an operator's command in a span. Only one such command or promotion runs at a time.
@@ -143,11 +143,11 @@ func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChangeRe
 			return SiteChangeResult{}, siteRefusal("OTHER_SITE", "this node is the standby: name one of the group's nodes")
 		}
 		if fenced {
-			if err := c.forceGeneration(ctx, ErrSiteNotChanged, depose); err != nil {
+			if err := c.forceNextGeneration(ctx, ErrSiteNotChanged, depose); err != nil {
 				return SiteChangeResult{}, err
 			}
 		}
-		done, err := c.ensureMaster(ctx)
+		done, err := c.promoteIfNoMaster(ctx)
 		done.Unchanged = done.Unchanged && !fenced
 		return done, err
 	})
@@ -183,12 +183,12 @@ func (c *SiteController) Switch(ctx context.Context) (SiteChangeResult, error) {
 		case err != nil:
 			return SiteChangeResult{}, err
 		case len(source.Addresses) > 0:
-			return SiteChangeResult{Master: c.opts.OwnAddress}, c.takeOverFrom(ctx, source.Addresses[0], source.Peers[0])
+			return SiteChangeResult{Master: c.opts.OwnAddress}, c.takeOverFrom(ctx, source.Addresses[0], source.States[0])
 		case st.site.Standby && st.site.IsSwitchPending(st.Lineage):
 			return SiteChangeResult{}, siteRefusal(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
 				"If this standby runs on an older copy of its folder, use `tandemctl standby unfence` on a node")
 		}
-		return c.ensureMaster(ctx)
+		return c.promoteIfNoMaster(ctx)
 	})
 }
 
@@ -216,7 +216,7 @@ func needsOperator(err error) bool {
 
 // joinOtherSite lets this site copy the other site's master, and returns that master once this node follows it.
 func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) {
-	r := c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
+	r := c.pollOtherSite(ctx, 1, func(h epoch.PeerState) bool {
 		return h.WritableMaster && !c.node.State().site.IsNewerThanLog(h.Epochs)
 	})
 	if len(r.Addresses) == 0 {
@@ -230,7 +230,7 @@ func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) 
 		return r, err
 	}
 	st := c.node.State()
-	if st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
+	if st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.States[0].Epochs.Last().Key() {
 		return r, siteRefusal(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
 			r.Addresses[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
 	}
@@ -244,7 +244,7 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 		return r, err
 	}
 	tables := c.awaitTablesCaughtUp(ctx)
-	st, source := c.node.State(), r.Peers[0]
+	st, source := c.node.State(), r.States[0]
 	needed := epoch.FencedNodesNeeded(source, len(c.opts.Sites.Remotes))
 	knowsStandby := func(h epoch.PeerState) bool { return h.Site.Address != "" }
 	switch {
@@ -257,7 +257,7 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 			max(0, source.End-c.log.End()))
 	case tables.State == epoch.SyncDown || tables.TablesBehind:
 		return r, siteRefusal(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
-	case len(c.askOtherSite(ctx, needed, knowsStandby).Addresses) < needed:
+	case len(c.pollOtherSite(ctx, needed, knowsStandby).Addresses) < needed:
 		return r, siteRefusal(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
 			needed)
 	}
@@ -274,7 +274,7 @@ func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r p
 	}
 	enough := func(r pollResult) bool {
 		lacks := func(h epoch.PeerState) bool { return !h.Complete || h.Epochs.Last().Key() != last || h.End < end }
-		return len(slices.DeleteFunc(slices.Clone(r.Peers), lacks)) >= needed
+		return len(slices.DeleteFunc(slices.Clone(r.States), lacks)) >= needed
 	}
 	err = retryUntil(ctx, time.Now().Add(drainWait), func() error {
 		asking, cancel := context.WithTimeout(tracing.Untraced(ctx), remoteInterval)
@@ -331,7 +331,7 @@ func (c *SiteController) fenceOtherSite(
 	defer cancel()
 	_, refusal := c.peers.Promise(call, addr, req) // If the answer is lost, the next calls still bring the generation.
 	if c.node.State().site.Elsewhere {
-		c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool { return h.Site.Elsewhere })
+		c.pollOtherSite(ctx, 1, func(h epoch.PeerState) bool { return h.Site.Elsewhere })
 	}
 	site, needed := c.node.State().site, epoch.FencedNodesNeeded(source, len(c.opts.Sites.Remotes))
 	if e := errdefs.As(refusal); site.Elsewhere && e != nil && e.Reason == epoch.ReasonCannotSave {
@@ -345,20 +345,20 @@ func (c *SiteController) fenceOtherSite(
 		hasNoMore := h.Promised.Number > 0 && h.HighestEpoch().Number <= last.Number
 		return h.Site.Elsewhere && h.Site.Generation == site.Generation && hasNoMore
 	}
-	if site.Elsewhere || needed > 1 && len(c.askOtherSite(ctx, needed, isFenced).Addresses) < needed {
+	if site.Elsewhere || needed > 1 && len(c.pollOtherSite(ctx, needed, isFenced).Addresses) < needed {
 		return siteRefusal("FENCE_NOT_CONFIRMED", "the other site has not confirmed the switch. One site serves as soon "+
 			"as the sites reach each other: see `tandemctl status`, and repeat the command")
 	}
 	return nil
 }
 
-// ensureMaster makes this node the master, unless its site has one.
-func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, error) {
+// promoteIfNoMaster makes this node the master, unless its site has one.
+func (c *SiteController) promoteIfNoMaster(ctx context.Context) (SiteChangeResult, error) {
 	r := c.peers.Poll(ctx)
 	switch st, i := c.node.State(), r.masterIndex(); {
-	case st.isLeader:
+	case st.leadsLastEpoch:
 		return SiteChangeResult{Master: c.opts.OwnAddress, Unchanged: true}, nil
-	case i >= 0 && !st.site.IsNewerThanLog(r.Peers[i].Epochs):
+	case i >= 0 && !st.site.IsNewerThanLog(r.States[i].Epochs):
 		return SiteChangeResult{Master: r.Addresses[i], Unchanged: true}, nil
 	case c.opts.requiredAcks() == 0 && c.peers.GroupSize() > 1 && !st.Role.IsMaster() && !st.site.IsNewerThanLog(st.Lineage.Epochs):
 		// An asynchronous master that is only cut off would go on beside this node.
@@ -374,19 +374,19 @@ func (c *SiteController) promoteWithinSite(ctx context.Context, r pollResult, pl
 	err := cmp.Or(c.node.callActor(ctx, siteCall{}), c.node.callActor(ctx, q))
 	if err == nil {
 		s := q.state
-		s.IsPromotion, s.Force, s.StartWaitOver, s.Peers = true, false, true, r.Peers
+		s.IsPromotion, s.Force, s.StartWaitOver, s.Peers = true, false, true, r.States
 		s.Lineage.Role = c.opts.MasterRole // A master copies a better log, where a slave would be refused.
 		err = c.node.runPromotion(ctx, s, r, planned)
 	}
-	if err != nil && !c.node.State().isLeader {
-		return withCause(ErrSiteWithoutMaster, err)
+	if err != nil && !c.node.State().leadsLastEpoch {
+		return withReasonOf(ErrSiteWithoutMaster, err)
 	}
 	return nil
 }
 
 // peerTimeout returns how long a node that is about to lead or to follow waits for its peers.
 func (c *SiteController) peerTimeout() time.Duration {
-	if st := c.node.State(); st.site.Joined && time.Since(st.siteChangedAt) < remoteAnswerTTL {
+	if st := c.node.State(); st.site.Joined && time.Since(st.generationChangedAt) < remoteAnswerTTL {
 		return switchPeerTimeout
 	}
 	return callTimeout

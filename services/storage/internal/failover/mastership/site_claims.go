@@ -81,25 +81,25 @@ func (c *SiteController) savePromotionEpoch(next epochs.Key, restarts bool) erro
 func (c *SiteController) peerSetSendingClaim() peerSet {
 	set := c.peers
 	if st := c.node.State(); c.opts.mayBeStandby() && st.Role.IsMaster() {
-		confirms := st.isLeader && c.links.InSync() >= c.opts.requiredAcks()
-		set.BaseRequest.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), st.promotionEpoch,
+		confirms := st.leadsLastEpoch && c.slaveLinks.InSync() >= c.opts.requiredAcks()
+		set.BaseRequest.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.logEndForClaim(st), st.promotionEpoch,
 			c.opts.OwnAddress, confirms)
 		set.BaseRequest.FirstEpoch = st.Lineage.Epochs.First()
 	}
 	return set
 }
 
-// claimedEnd is the end of the log for a claim. A standby that has replaced its group also claims an epoch without
+// logEndForClaim is the end of the log for a claim. A standby that has replaced its group also claims an epoch without
 // bytes. Otherwise its proxy would keep sending to the old master, which would then never stop.
-func (c *SiteController) claimedEnd(st State) int64 {
+func (c *SiteController) logEndForClaim(st State) int64 {
 	if len(st.site.Replaced) > 0 {
 		return math.MaxInt64
 	}
 	return c.log.End()
 }
 
-// observeClaim reports whether r has the claim of an unlisted node, and records it if that node confirms puts.
-func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
+// observeMasterClaim reports whether r has the claim of an unlisted node, and records it if that node confirms puts.
+func (c *SiteController) observeMasterClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
 	own, claim := c.node.State().Lineage, r.MasterClaim
 	switch {
 	case claim.Address == "" || !epoch.ClaimApplies(own, r):
@@ -153,8 +153,8 @@ func (c *SiteController) runMasterClaims(ctx context.Context) {
 // sendClaimToOldUpstream makes the claim of a promoted slave to the node that it has followed.
 func (c *SiteController) sendClaimToOldUpstream(ctx context.Context) {
 	var omits []string
-	if st := c.node.State(); st.isLeader && !c.opts.ConfiguredRole.IsMaster() {
-		switch h, ok := c.askUpstream(ctx, c.peerSetSendingClaim()); {
+	if st := c.node.State(); st.leadsLastEpoch && !c.opts.ConfiguredRole.IsMaster() {
+		switch h, ok := c.fetchUpstreamState(ctx, c.peerSetSendingClaim()); {
 		case !ok:
 		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // That node has replaced this one by force.
 			c.recordDivergentMaster(c.opts.MasterAddress, false)
@@ -165,8 +165,8 @@ func (c *SiteController) sendClaimToOldUpstream(ctx context.Context) {
 	c.node.updateState(func(s *State) { s.unlistedByUpstream = omits })
 }
 
-// askUpstream returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
-func (c *SiteController) askUpstream(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
+// fetchUpstreamState returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
+func (c *SiteController) fetchUpstreamState(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
 	addr := c.opts.MasterAddress
 	if addr == "" || c.opts.MasterIsRocketMQ || slices.Contains(c.opts.Peers, addr) {
 		return h, false
@@ -178,10 +178,10 @@ func (c *SiteController) askUpstream(ctx context.Context, set peerSet) (h epoch.
 	return h, err == nil && !peer && h.Epochs.First() == c.node.State().Lineage.Epochs.First()
 }
 
-// checkListed refuses the promotion of a node that the group would not follow. r is its poll of the peers.
-func (c *SiteController) checkListed(ctx context.Context, r pollResult) error {
+// checkListedByGroup refuses the promotion of a node that the group would not follow. r is its poll of the peers.
+func (c *SiteController) checkListedByGroup(ctx context.Context, r pollResult) error {
 	const orForce = ". Only where the group is lost for good: stop what is left of it, and force this"
-	for i, h := range r.Peers {
+	for i, h := range r.States {
 		if h.DoesNotList(c.opts.NodeID) {
 			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+
 				"the group would not follow it: add %s to ha.peers of all nodes, and restart them. If they list it "+
@@ -192,7 +192,7 @@ func (c *SiteController) checkListed(ctx context.Context, r pollResult) error {
 	if r.MasterAddress() != "" {
 		return nil
 	}
-	if h, ok := c.askUpstream(ctx, c.peers); ok && (h.WritableMaster || c.node.State().upstreamID == h.NodeID) {
+	if h, ok := c.fetchUpstreamState(ctx, c.peers); ok && (h.WritableMaster || c.node.State().upstreamID == h.NodeID) {
 		return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers lack %s, which this node "+
 			"follows, so its master cannot hand over: give the nodes of both the same ha.peers%s", c.opts.MasterAddress, orForce)
 	}

@@ -50,9 +50,9 @@ func (c *SiteController) RemoteStatuses() (all []RemoteStatus) {
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
 		out := RemoteStatus{Address: r.address, Responds: r.responds(), Master: r.responds() && r.state.WritableMaster}
-		if c.state.isLeader {
+		if c.state.leadsLastEpoch {
 			out.LagBytes = max(0, c.log.End()-r.state.End)
-			out.Lag = min(time.Since(r.progress.caughtUpAt), time.Since(c.state.writableSince))
+			out.Lag = min(time.Since(r.lag.caughtUpAt), time.Since(c.state.writableSince))
 			out.Reason, out.Remedy = c.diagnoseRemote(r, out.Lag)
 		}
 		if c.isConfiguredRemote(r.address) || out.Reason == reasonTwoMasters {
@@ -66,13 +66,13 @@ func (c *SiteController) RemoteStatuses() (all []RemoteStatus) {
 func (c *SiteController) diagnoseRemote(r *remoteNode, lag time.Duration) (reason, remedy string) {
 	h, own := r.state, c.state.Lineage.Epochs
 	switch {
-	case errdefs.ReasonOf(r.err) == errDrill.Reason:
+	case errdefs.ReasonOf(r.lastCallErr) == errDrill.Reason:
 		return errDrill.Reason, remedyEndDrill
-	case errdefs.ReasonOf(r.err) == epoch.ReasonCannotSave:
+	case errdefs.ReasonOf(r.lastCallErr) == epoch.ReasonCannotSave:
 		return reasonCannotSave, remedyCannotSave
 	case !r.responds():
 		return "STANDBY_MISSING", "let this master reach it, and then start it if it is down (" +
-			summarizeError(cmp.Or(r.err, error(ErrSilent))) + ")"
+			summarizeError(cmp.Or(r.lastCallErr, error(ErrSilent))) + ")"
 	case epoch.AreLogsUnrelated(own, c.log.End(), h.Epochs, h.End):
 		return epoch.ReasonUnrelated, "it has another log than this master, as after a restore. Check that DNS " +
 			"leads to the right machine. If you no longer need that log, stop the node, empty its data directory, " +
@@ -115,7 +115,7 @@ func (c *SiteController) standbyHasLostData() bool {
 	site := c.state.site
 	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remoteNode) bool {
 		isOlder := site.IsNewerThanLog(r.state.Epochs) && !site.IsNewerThanLog(c.state.Lineage.Epochs)
-		return c.isConfiguredRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
+		return c.isConfiguredRemote(r.address) && r.lastCallErr == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
 	})
 }
 
@@ -142,7 +142,7 @@ func (c *SiteController) registerGauges(set *instrument.Set) {
 	set.Gauge("storage.role.second_master", "{master}", "1 while this master knows of a second one, else 0.",
 		func() int64 {
 			st, isMaster := c.node.State(), func(r RemoteStatus) bool { return r.Reason == reasonTwoMasters }
-			return instrument.OneIf(st.isLeader && st.divergentMaster.address != "" || slices.ContainsFunc(c.RemoteStatuses(), isMaster))
+			return instrument.OneIf(st.leadsLastEpoch && st.divergentMaster.address != "" || slices.ContainsFunc(c.RemoteStatuses(), isMaster))
 		})
 	if !c.opts.Sites.hasStandby() {
 		return

@@ -16,11 +16,11 @@ func TestAStandbyIsLateOnlyIfItFallsBehind(t *testing.T) {
 		r.state.Site.Address = "dr:1"
 		for second := range int64(100) {
 			now = now.Add(time.Second)
-			r.progress.observe(now, (second+1)*written, second*copied)
+			r.lag.observe(now, (second+1)*written, second*copied)
 		}
 		r.answeredAt = now
 		sites := &SiteController{log: emptyLog{}, state: &State{}}
-		if got, _ := sites.diagnoseRemote(r, now.Sub(r.progress.caughtUpAt)); got != want {
+		if got, _ := sites.diagnoseRemote(r, now.Sub(r.lag.caughtUpAt)); got != want {
 			t.Errorf("a standby that copies %d bytes a second: %q, want %q", copied, got, want)
 		}
 	}

@@ -173,7 +173,7 @@ func TestLiftingAFenceKeepsTheLogOfTheNodes(t *testing.T) {
 	withTwoSites(t, func(t *testing.T, c *cluster, standby *node) {
 		standby.refusedPromote(false, "OTHER_SITE")
 		standby.refusedPromote(true, "MASTER_SERVES")
-		if _, err := standby.m.Depose(t.Context()); err != nil {
+		if _, err := standby.m.PromoteAndDepose(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		standby.put("mistake|")
@@ -296,7 +296,7 @@ func TestAStandbyWithoutTheKeyKeepsItsGenerationToItself(t *testing.T) {
 		if standby.o.MasterAddress != "2" { // It knows only a slave there.
 			standby.refusedPromote(true, "MASTER_SERVES")
 		}
-		p, err := standby.m.Depose(t.Context())
+		p, err := standby.m.PromoteAndDepose(t.Context())
 		if err != nil || p.Planned || epochs.GenerationOf(p.Epoch) != 1 {
 			t.Fatalf("%+v, %v", p, err)
 		}
@@ -389,7 +389,7 @@ func TestACloneOfTheStandbyIsNamedAndTakesNoPuts(t *testing.T) {
 		passive := standby.clone()
 		passive.start()
 		wait(time.Second)
-		_, err := passive.m.Depose(t.Context())
+		_, err := passive.m.PromoteAndDepose(t.Context())
 		c.refusedFor(epoch.ReasonSameNode, err)
 		passive.kill()
 

@@ -13,7 +13,7 @@ import (
 // A standby without ha.standby has the configuration of an ordinary slave. It asks its upstream whether the group lists
 // it, and saves the answer, because there is no node to ask when it is promoted.
 
-func (o Options) mayBeUnlisted() bool {
+func (o Options) mayBeUnlistedStandby() bool {
 	return o.mayBeStandby() && !o.MasterIsRocketMQ && !o.Sites.hasStandby()
 }
 
@@ -32,7 +32,7 @@ func (c *SiteController) isUnlistedBy(addr string, h epoch.PeerState) bool {
 // listedCheckState is what checkListedByUpstream keeps between its calls.
 type listedCheckState struct {
 	askedAtConnectCount int64 // Upstream.ConnectCount when the upstream was last asked for its list
-	progress            copyProgress
+	lag                 lagTracker
 }
 
 // checkListedByUpstream asks once per link whether the upstream lists this node. If not, it measures the copy's age.
@@ -40,7 +40,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	up := st.Upstream
 	isNew := up.ConnectCount != w.askedAtConnectCount
-	if !c.opts.mayBeUnlisted() || st.Role.IsMaster() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
+	if !c.opts.mayBeUnlistedStandby() || st.Role.IsMaster() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
 		return
 	}
 	if isNew {
@@ -57,31 +57,31 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 			w.askedAtConnectCount, s.site.Unlisted = up.ConnectCount, c.isUnlistedBy(up.Address, h)
 		}
 		if s.site.Unlisted && h.WritableMaster && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key() {
-			s.recordCaughtUp(w.progress.observe(sent, h.End, c.log.End()))
+			s.recordCaughtUp(w.lag.observe(sent, h.End, c.log.End()))
 		}
 	})
 }
 
-// isUnlisted reports whether this node is a standby without ha.standby, by the poll r or else by the saved record.
-func (c *SiteController) isUnlisted(r pollResult) bool {
-	if !c.opts.mayBeUnlisted() {
+// isUnlistedStandby reports whether this node is a standby without ha.standby, by the poll r or else by the saved record.
+func (c *SiteController) isUnlistedStandby(r pollResult) bool {
+	if !c.opts.mayBeUnlistedStandby() {
 		return false
 	}
 	if i := r.masterIndex(); i >= 0 {
-		return c.isUnlistedBy(r.Addresses[i], r.Peers[i])
+		return c.isUnlistedBy(r.Addresses[i], r.States[i])
 	}
 	omits := func(h epoch.PeerState) bool { return h.DoesNotList(c.opts.NodeID) }
-	return c.node.State().site.Unlisted || slices.ContainsFunc(r.Peers, omits)
+	return c.node.State().site.Unlisted || slices.ContainsFunc(r.States, omits)
 }
 
 // promoteUnlistedStandby promotes this node in a new generation, and saves the addresses of the nodes it replaces.
 func (c *SiteController) promoteUnlistedStandby(
 	ctx context.Context, s epoch.LeadFacts, r pollResult, depose bool,
 ) (PromoteResult, error) {
-	if i := slices.IndexFunc(r.Peers, isServingMaster); i >= 0 && !depose {
+	if i := slices.IndexFunc(r.States, isServingMaster); i >= 0 && !depose {
 		return PromoteResult{}, masterServesError(ErrNotPromoted, r.Addresses[i])
 	}
-	if h, ok := c.askUpstream(ctx, c.peers); ok && isServingMaster(h) && !depose {
+	if h, ok := c.fetchUpstreamState(ctx, c.peers); ok && isServingMaster(h) && !depose {
 		return PromoteResult{}, masterServesError(ErrNotPromoted, c.opts.MasterAddress)
 	}
 	replaced := without(append(slices.Clone(c.opts.Peers), c.opts.MasterAddress), "")
@@ -89,7 +89,7 @@ func (c *SiteController) promoteUnlistedStandby(
 	if err := c.node.callActor(ctx, siteCall{}); err != nil {
 		return PromoteResult{}, err
 	}
-	s.EpochFloor = epochs.GenerationFloor(epochs.GenerationOf(epoch.HighestKnownEpoch(s.Lineage, r.Peers)) + 1)
+	s.EpochFloor = epochs.GenerationFloor(epochs.GenerationOf(epoch.HighestKnownEpoch(s.Lineage, r.States)) + 1)
 	if err := c.node.runPromotion(ctx, s, r, false); err != nil {
 		return PromoteResult{}, err
 	}

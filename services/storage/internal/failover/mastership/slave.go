@@ -20,12 +20,12 @@ const stableLinkTime = 10 * time.Second
 // it follows only the address master, and the actor restarts the task when the master changes.
 func (m *Manager) runSlave(ctx context.Context, master string) {
 	m.updateState(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
-	pause := m.opts.backoff()
+	pause := m.opts.newBackoff()
 	last := ""
 	var failure loglevel.FailureTracker
 	for {
 		begun, connects := time.Now(), m.State().Upstream.ConnectCount
-		err := m.followOnce(ctx, master)
+		err := m.findAndFollowUpstream(ctx, master)
 		if ctx.Err() != nil {
 			m.recordLinkDown(context.Cause(ctx))
 			return
@@ -49,12 +49,12 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 	}
 }
 
-// followOnce follows the configured upstream, or the writable master that the peers name when there is none or it does
+// findAndFollowUpstream follows the configured upstream, or the writable master that the peers name when there is none or it does
 // not serve.
-func (m *Manager) followOnce(ctx context.Context, master string) error {
+func (m *Manager) findAndFollowUpstream(ctx context.Context, master string) error {
 	switch {
 	case m.State().site.Elsewhere:
-		addr, err := m.sites.findUpstream(ctx)
+		addr, err := m.sites.findRemoteUpstream(ctx)
 		if err != nil {
 			return err
 		}
@@ -94,7 +94,7 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 
 // followMaster shows addr as the writable master, and follows it.
 func (m *Manager) followMaster(ctx context.Context, addr string) error {
-	m.updateUpstream(func(*Upstream) {}, addr)
+	m.updateUpstream(func(*UpstreamLink) {}, addr)
 	return m.follow(ctx, addr, followPurpose{requiresMaster: true})
 }
 
@@ -111,10 +111,10 @@ func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) er
 // learnPromiseFromPeers asks the peers which epoch a node without a saved promise may have promised, and saves it.
 func (m *Manager) learnPromiseFromPeers(ctx context.Context, l epoch.Lineage) error {
 	r := m.peers.Poll(ctx)
-	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.GroupSize(), m.opts.RequiredSlaves)
+	d := epoch.DecideFollowWithoutPromise(l, r.States, m.peers.GroupSize(), m.opts.RequiredSlaves)
 	missing := d.MissingPeerCount
 	if !d.Granted {
-		d = epoch.DecideReplacementFollow(l, m.opts.NodeID, r.Peers)
+		d = epoch.DecideReplacementFollow(l, m.opts.NodeID, r.States)
 	}
 	if !d.Granted {
 		return ErrTooFewPeers.With("missing", missing).WithRemedy("%s%s", ErrTooFewPeers.Remedy, r.SilentPeersText())
@@ -141,13 +141,13 @@ func (m *Manager) copyRestOfBetterLog(ctx context.Context, addr string, nodeID i
 	return err
 }
 
-// awaitCatchUpAndSave waits until the log is flushed up to want, the master's end at the handshake, and saves that.
-func (m *Manager) awaitCatchUpAndSave(ctx context.Context, l epoch.Lineage, want int64) {
+// markCompleteWhenCaughtUp waits until the log is flushed up to want, the master's end at the handshake, and saves that.
+func (m *Manager) markCompleteWhenCaughtUp(ctx context.Context, l epoch.Lineage, want int64) {
 	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
 		return
 	}
 	var once repeatLogLimiter
-	for pause := m.opts.backoff(); ctx.Err() == nil; pause.Wait(ctx) {
+	for pause := m.opts.newBackoff(); ctx.Err() == nil; pause.Wait(ctx) {
 		flushed, err := m.log.FlushNow(ctx)
 		if err == nil {
 			err = m.log.MarkComplete()
@@ -186,12 +186,12 @@ func (m *Manager) followRocketMQ(ctx context.Context) error {
 	}
 	m.recordLinkUp(m.opts.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
 	learned := watermark.New(watermark.Max)
-	ctx, steps := m.traceLink(ctx, args.Addr)
+	ctx, steps := m.newLinkTrace(ctx, args.Addr)
 	traceConnect := steps.catchUpWatcher(&args, 0) // RocketMQ does not say where its log ends.
-	err := m.pullStreamWith(ctx, args, traceConnect, func(ctx context.Context) { trackUpstreamReadable(ctx, m.log, learned) })
+	err := m.pullStreamWithTasks(ctx, args, traceConnect, func(ctx context.Context) { trackUpstreamReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // Trying again would not help.
-		return &refusalError{e}
+		return &linkRefusedError{e}
 	}
 	return err
 }
@@ -202,7 +202,7 @@ func (m *Manager) recordLinkUp(addr string, a epoch.FollowAnswer) {
 	if a.WritableMaster {
 		master = addr
 	}
-	m.updateUpstream(func(up *Upstream) {
+	m.updateUpstream(func(up *UpstreamLink) {
 		up.Address, up.State, up.End, up.ReadableEnd = addr, replication.LinkCatchingUp, a.End, a.ReadableEnd
 		up.FirstOffset, up.LastAnswerAt, up.Reason, up.Remedy = a.FirstOffset, now, "", ""
 		up.CannotReachSlave = a.Reason == epoch.ReasonNotAtAddress
@@ -213,8 +213,8 @@ func (m *Manager) recordLinkUp(addr string, a epoch.FollowAnswer) {
 // recordLinkDown records why the link ended.
 func (m *Manager) recordLinkDown(err error) {
 	state := replication.LinkDisconnected
-	if r := (*refusalError)(nil); errors.As(err, &r) {
+	if r := (*linkRefusedError)(nil); errors.As(err, &r) {
 		state = replication.LinkRefused
 	}
-	m.updateUpstream(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
+	m.updateUpstream(func(up *UpstreamLink) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
 }

@@ -22,18 +22,18 @@ var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another cand
 func (m *Manager) runStartingMaster(ctx context.Context) {
 	begun := time.Now()
 	select {
-	case <-m.sites.otherSiteAsked:
+	case <-m.sites.firstRemoteCallsDone:
 	case <-ctx.Done():
 		return
 	}
-	pause := m.opts.backoff()
+	pause := m.opts.newBackoff()
 	diverged := false
 	timeout := callTimeout
 	if !m.opts.AutoFailover { // Otherwise the heartbeats say which peers are worth waiting for.
 		timeout = m.sites.peerTimeout()
 	}
 	var once repeatLogLimiter
-	defer m.startFailureLog.Worked()
+	defer m.notWritableLog.Worked()
 	for {
 		done, again, err := m.tryToLead(ctx, time.Since(begun) >= m.opts.StartPeerWait, diverged, &timeout)
 		diverged = errdefs.ReasonOf(err) == epoch.ReasonLogDiverges
@@ -72,7 +72,7 @@ func (m *Manager) tryToLead(
 			return false, false, refusal
 		}
 	}
-	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.IsPromotion, diverged
+	s.Peers, s.StartWaitOver, s.Diverged = r.States, waited || s.IsPromotion, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
 		s.ProposedEpoch = m.withEpochID(d.Epoch)
@@ -81,7 +81,7 @@ func (m *Manager) tryToLead(
 		}
 		s.Lineage.CandidateEpoch = s.ProposedEpoch
 		decide := func(r pollResult) epoch.LeadDecision {
-			s.Peers = r.Peers
+			s.Peers = r.States
 			return epoch.DecideLead(m.leadFactsWithWitness(s))
 		}
 		r = m.collectPromises(ctx, m.promiseRequest(s.ProposedEpoch), *timeout, decide)
@@ -93,7 +93,7 @@ func (m *Manager) tryToLead(
 	}
 	switch d.Action {
 	case epoch.LeadContinue:
-		if err = m.links.Prepare(ctx); err == nil {
+		if err = m.slaveLinks.Prepare(ctx); err == nil {
 			err = m.callActor(ctx,
 				leadershipWon{decision: d, end: s.End, unreached: without(m.opts.Peers, r.Addresses...)})
 		}
@@ -108,7 +108,7 @@ func (m *Manager) tryToLead(
 		return err == nil, false, err
 	case epoch.LeadCopy:
 		m.reportNotWritable("COPYING", "wait: the best-ranked log is being copied from "+r.Addresses[d.CopyFromPeer])
-		err := m.copyRestOfBetterLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer].NodeID)
+		err := m.copyRestOfBetterLog(ctx, r.Addresses[d.CopyFromPeer], r.States[d.CopyFromPeer].NodeID)
 		return false, err == nil, err
 	case epoch.LeadStepDown:
 		err := m.callActor(ctx, stepDownDecided{})
@@ -136,7 +136,7 @@ func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
 		err = m.log.MarkComplete()
 	}
 	if err == nil {
-		err = m.links.Prepare(ctx)
+		err = m.slaveLinks.Prepare(ctx)
 	}
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
 // withEpochID gives a new candidacy its id.
 func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
 	if key.ID == 0 {
-		key.ID = m.opts.NewID()
+		key.ID = m.opts.NewEpochID()
 	}
 	return key
 }
@@ -222,7 +222,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	m.updateState(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
 	m.cleanStop, m.writableFromOffset, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
 	m.setUpstreamPath(nil)
-	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
+	m.slaveLinks.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)
 	m.metrics.roleChanges.add(next.Role.String())
 	m.withElector((*epoch.Elector).OnWritable)

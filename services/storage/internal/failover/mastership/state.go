@@ -45,21 +45,21 @@ type State struct {
 	Writable       bool
 	Reason, Remedy string
 	Lineage        epoch.Lineage
-	Upstream       Upstream
+	Upstream       UpstreamLink
 	// MasterAddress is the gRPC address of the writable master where it is known.
 	MasterAddress string
-	// DifferingRequiredByPeer is ha.required of the peers that have another one than this node, by brokerId, at the
+	// DifferingPeerRequiredSlaves is ha.required of the peers that have another one than this node, by brokerId, at the
 	// last poll of a master.
-	DifferingRequiredByPeer map[int64]int
-	// UnreachableSlaves are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
-	UnreachableSlaves map[int64]string
+	DifferingPeerRequiredSlaves map[int64]int
+	// UnreachableSlaveRemedies are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
+	UnreachableSlaveRemedies map[int64]string
 	// UnreachedPeers are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	UnreachedPeers []string
 	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
 	Succession *epoch.Succession
 
 	siteState
-	isLeader           bool   // the node is master of the last epoch, whether or not it holds puts back
+	leadsLastEpoch     bool   // the node is master of the last epoch, whether or not it holds puts back
 	cannotServeReason  string // why this master cannot confirm puts, or ""
 	upstreamID         int64  // the upstream's node id, or epoch.None
 	unlistedSlaveEpoch int64  // see epoch.LocalState.UnlistedSlaveEpoch
@@ -95,10 +95,10 @@ func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
 func (m *Manager) updateState(f func(s *State)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	led, promised := m.state.isLeader, m.state.Lineage.Promised
+	led, promised := m.state.leadsLastEpoch, m.state.Lineage.Promised
 	f(&m.state)
 	m.publishPutRefusal()
-	if led != m.state.isLeader || promised != m.state.Lineage.Promised {
+	if led != m.state.leadsLastEpoch || promised != m.state.Lineage.Promised {
 		m.roleChanged.Fire()
 	}
 }
@@ -152,7 +152,7 @@ func (s *State) reasonAndRemedy() (reason, remedy string) {
 }
 
 // updateUpstream changes what Status says of the link. master is the writable master's address, or "" if unknown.
-func (m *Manager) updateUpstream(change func(up *Upstream), master string) {
+func (m *Manager) updateUpstream(change func(up *UpstreamLink), master string) {
 	m.updateState(func(s *State) {
 		change(&s.Upstream)
 		if master != "" {
@@ -173,7 +173,7 @@ func without(all []string, these ...string) []string {
 // reportNotWritable says why the node does not accept writes.
 func (m *Manager) reportNotWritable(reason, remedy string) {
 	m.updateState(func(s *State) { s.Reason, s.Remedy = reason, remedy })
-	m.slog.Log(context.Background(), m.startFailureLog.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
+	m.slog.Log(context.Background(), m.notWritableLog.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
 }
 
 // CheckWritable returns nil on a writable master, or else ErrNotMaster with the master's address if that is known.
@@ -225,9 +225,9 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 	}
 	m.updateState(func(s *State) {
 		s.Writable, s.Reason, s.Remedy = open, reason, remedy
-		s.isLeader = open
+		s.leadsLastEpoch = open
 		if open {
-			s.MasterAddress, s.Upstream = m.opts.OwnAddress, Upstream{}
+			s.MasterAddress, s.Upstream = m.opts.OwnAddress, UpstreamLink{}
 			return
 		}
 		s.UnreachedPeers, s.unlistedByPeers, s.unlistedByUpstream = nil, nil, nil

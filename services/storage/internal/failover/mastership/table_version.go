@@ -23,10 +23,10 @@ const (
 	tablesWait = time.Second
 )
 
-// IsMasterOf reports whether this node accepts writes in an epoch, and has promised no later one.
-func (m *Manager) IsMasterOf(number int64) bool {
+// IsMasterOfEpoch reports whether this node accepts writes in an epoch, and has promised no later one.
+func (m *Manager) IsMasterOfEpoch(number int64) bool {
 	st := m.State()
-	return st.isLeader && st.Lineage.WasWritable && st.Lineage.HighestEpoch().Number == number
+	return st.leadsLastEpoch && st.Lineage.WasWritable && st.Lineage.HighestEpoch().Number == number
 }
 
 // ReplicateTableVersion returns nil when as many slaves as a put needs have saved the committed table version, before
@@ -48,7 +48,7 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 			}
 		})
 	}
-	for savedBy := map[int64]bool{}; ctx.Err() == nil && m.IsMasterOf(number); {
+	for savedBy := map[int64]bool{}; ctx.Err() == nil && m.IsMasterOfEpoch(number); {
 		alone := false
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.TryConfirmTablesAlone(s) })
 		if alone || len(savedBy) >= m.opts.RequiredSlaves {

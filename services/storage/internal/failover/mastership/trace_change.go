@@ -14,7 +14,7 @@ import (
 )
 
 // The span "master change" lasts from the old master's last sign of life to the new master's first write. The actor
-// holds it in Manager.changeSpan, and gives it to the candidate's task as the parent of its steps. When the epoch has
+// holds it in Manager.masterChangeSpan, and gives it to the candidate's task as the parent of its steps. When the epoch has
 // begun, the master's task takes the span over and ends it.
 
 const epochKey = attribute.Key("tandem.epoch")
@@ -43,7 +43,7 @@ func (m *Manager) beginChangeSpan(parent trace.SpanContext, cause string, began 
 	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.opts.Tracer,
 		"master change", trace.WithTimestamp(began), trace.WithAttributes(
 			m.opts.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
-	m.changeSpan = span
+	m.masterChangeSpan = span
 	return ctx
 }
 
@@ -56,16 +56,16 @@ func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 		_, span := m.opts.startStepSpan(m.beginChangeSpan(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
 		span.End()
 	}
-	m.changeSpan.SetAttributes(epochKey.Int64(el.epochKey.Number))
+	m.masterChangeSpan.SetAttributes(epochKey.Int64(el.epochKey.Number))
 }
 
 // traceNewEpoch records in the trace that the node is about to accept writes.
 func (m *Manager) traceNewEpoch(key epochs.Key, end int64) {
-	if m.changeSpan == nil { // A master that starts may wait for hours, so its span begins in retrospect.
+	if m.masterChangeSpan == nil { // A master that starts may wait for hours, so its span begins in retrospect.
 		m.beginChangeSpan(trace.SpanContext{}, "start", m.roleTask.startedAt)
 	}
-	m.changeSpan.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
-	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.changeSpan))
+	m.masterChangeSpan.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
+	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.masterChangeSpan))
 	m.updateState(func(s *State) { s.changeTraceParent = parent })
 }
 
@@ -79,20 +79,20 @@ func (s State) MasterChangeTraceParent() string {
 
 // failChangeSpan ends the span of a change that has failed, if there is one.
 func (m *Manager) failChangeSpan(reason error) {
-	if m.changeSpan != nil {
-		tracing.End(m.changeSpan, reason)
-		m.changeSpan = nil
+	if m.masterChangeSpan != nil {
+		tracing.End(m.masterChangeSpan, reason)
+		m.masterChangeSpan = nil
 	}
 }
 
 // withChangeSpan returns the context of a task that is about to start, with the span of the change that is under way.
 func (m *Manager) withChangeSpan(ctx context.Context) context.Context {
-	if m.changeSpan == nil {
+	if m.masterChangeSpan == nil {
 		return ctx
 	}
-	ctx = trace.ContextWithSpan(ctx, m.changeSpan)
+	ctx = trace.ContextWithSpan(ctx, m.masterChangeSpan)
 	if m.writable {
-		m.changeSpan = nil // finishChangeSpan ends it.
+		m.masterChangeSpan = nil // finishChangeSpan ends it.
 	}
 	return ctx
 }

@@ -34,8 +34,8 @@ type linkStep struct {
 	attributes []attribute.KeyValue
 }
 
-// traceLink returns the context for the calls of a link. They have no spans, because the control stream stays open.
-func (m *Manager) traceLink(ctx context.Context, upstream string) (context.Context, *linkTrace) {
+// newLinkTrace returns the context for the calls of a link. They have no spans, because the control stream stays open.
+func (m *Manager) newLinkTrace(ctx context.Context, upstream string) (context.Context, *linkTrace) {
 	t := &linkTrace{manager: m, parent: trace.SpanContextFromContext(ctx), upstream: upstream}
 	return tracing.Untraced(ctx), t
 }

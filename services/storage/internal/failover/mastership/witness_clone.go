@@ -21,7 +21,7 @@ var errTwoWitnesses = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonSameNo
 type witnessCloneCheck struct {
 	mu               sync.Mutex
 	witnessProcessID uint64    // the witness's process that has last answered this node
-	answered         bool      // The witness has answered the last call, with the record that this node uses.
+	witnessAnswered  bool      // The witness has answered the last call, with the record that this node uses.
 	differsSince     time.Time // since when the peer names another process, or zero
 	isCloned         bool      // The difference has lasted too long for a restart of the witness.
 }
@@ -30,10 +30,10 @@ type witnessCloneCheck struct {
 func (w *witnessCloneCheck) observeOwnWitness(process uint64) (isCloned bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.answered = process != 0; w.answered && process != w.witnessProcessID {
+	if w.witnessAnswered = process != 0; w.witnessAnswered && process != w.witnessProcessID {
 		w.witnessProcessID, w.differsSince, w.isCloned = process, time.Time{}, false
 	}
-	return w.answered && w.isCloned
+	return w.witnessAnswered && w.isCloned
 }
 
 // observePeersWitness takes the process that has answered the peer, or 0.
@@ -41,7 +41,7 @@ func (w *witnessCloneCheck) observePeersWitness(process uint64, timeout time.Dur
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case process == 0 || !w.answered:
+	case process == 0 || !w.witnessAnswered:
 		w.differsSince = time.Time{}
 	case process == w.witnessProcessID:
 		w.differsSince, w.isCloned = time.Time{}, false
@@ -56,7 +56,7 @@ func (w *witnessCloneCheck) observePeersWitness(process uint64, timeout time.Dur
 func (w *witnessCloneCheck) answeringProcessID() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.answered {
+	if !w.witnessAnswered {
 		return 0
 	}
 	return w.witnessProcessID

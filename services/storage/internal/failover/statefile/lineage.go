@@ -24,9 +24,9 @@ type Files struct {
 	lineageExists, fromBackup bool
 	// The last content that is known to be durable, and whether the file still holds it: after a write that failed it may
 	// hold either.
-	lastSaved      epoch.Lineage
-	lastSavedBytes []byte
-	matchesDisk    bool
+	lastSaved         epoch.Lineage
+	lastSavedBytes    []byte
+	lastSavedIsOnDisk bool
 }
 
 // New makes the Files of the storage in the folder root.
@@ -61,7 +61,7 @@ func (f *Files) readLineage() (l epoch.Lineage, found, backup bool, err error) {
 			WithRemedy("restore the file, or start this node as a slave in an empty folder")
 	}
 	f.lineageExists, f.fromBackup = true, source == durable.Backup
-	f.lastSaved, f.lastSavedBytes, f.matchesDisk = l, data, !f.fromBackup
+	f.lastSaved, f.lastSavedBytes, f.lastSavedIsOnDisk = l, data, !f.fromBackup
 	return l, true, f.fromBackup, nil
 }
 
@@ -80,7 +80,7 @@ func (f *Files) writeLineage(next epoch.Lineage) error {
 	if err != nil {
 		return fmt.Errorf("encode lineage: %w", err)
 	}
-	if f.matchesDisk && bytes.Equal(data, f.lastSavedBytes) {
+	if f.lastSavedIsOnDisk && bytes.Equal(data, f.lastSavedBytes) {
 		return nil
 	}
 	err = durable.WriteChecked(f.fsys, f.lineagePath, data)
@@ -91,10 +91,10 @@ func (f *Files) writeLineage(next epoch.Lineage) error {
 	}
 	if err == nil {
 		f.lineageExists, f.fromBackup = true, false
-		f.lastSaved, f.lastSavedBytes, f.matchesDisk = next.Clone(), data, true
+		f.lastSaved, f.lastSavedBytes, f.lastSavedIsOnDisk = next.Clone(), data, true
 		return nil
 	}
-	f.matchesDisk = false
+	f.lastSavedIsOnDisk = false
 	return fmt.Errorf("save lineage: %w", err)
 }
 

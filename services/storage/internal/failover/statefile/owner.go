@@ -19,9 +19,9 @@ type BrokerGroup struct{ Cluster, Name string }
 
 func (b BrokerGroup) String() string { return b.Name + " of " + b.Cluster }
 
-// owner returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost.
+// owningGroup returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost.
 // The backup does not count, as it may be older than a ReassignFolder.
-func (f *Files) owner() BrokerGroup {
+func (f *Files) owningGroup() BrokerGroup {
 	l, _, backup, err := f.readLineage()
 	if err != nil || backup {
 		return BrokerGroup{}
@@ -34,7 +34,7 @@ func (f *Files) CheckOwner(b BrokerGroup) error {
 	if _, _, _, err := f.readLineage(); errors.Is(err, epoch.ErrBadLineage) {
 		return err
 	}
-	if was := f.owner(); was != (BrokerGroup{}) && was != b {
+	if was := f.owningGroup(); was != (BrokerGroup{}) && was != b {
 		return ErrOtherBroker.With("cluster", was.Cluster).With("broker", was.Name).With("configured_cluster", b.Cluster).With("configured_broker", b.Name)
 	}
 	return nil
@@ -52,7 +52,7 @@ func ReassignFolder(fsys vfs.FS, root string, b BrokerGroup) (was BrokerGroup, e
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	f := New(fsys, root)
-	if was = f.owner(); was == (BrokerGroup{}) || was == b {
+	if was = f.owningGroup(); was == (BrokerGroup{}) || was == b {
 		return was, nil
 	}
 	next := f.lastSaved.Clone()

@@ -9,12 +9,12 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// locateEvery is the pause between two calls of locateMaster.
+// locateEvery is the pause between two calls of resolveMasterAddress.
 const locateEvery = 10 * time.Second
 
-// locateMaster asks again at the address of a master that did not answer there at its first call, as when the name of a
+// resolveMasterAddress asks again at the address of a master that did not answer there at its first call, as when the name of a
 // new container did not resolve yet. A later probe needs the IP address.
-func (k *Service) locateMaster(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
+func (k *Service) resolveMasterAddress(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
 	if !r.IsServingMaster || r.Action != epoch.WitnessRead || r.ProcessID == 0 ||
 		p.cloneChecker.CheckWithoutProbe(callerOf(r)) == clonecheck.Listed {
 		return

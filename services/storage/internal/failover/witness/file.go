@@ -22,16 +22,16 @@ var errOtherVersion = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonNoWitn
 
 // recordJSON is a record as FORMAT.md has it.
 type recordJSON struct {
-	Version    int     `json:"version"`
-	ID         uint64  `json:"id"`
-	FirstEpoch int64   `json:"firstEpoch"`
-	FirstStart int64   `json:"firstStart"`
-	FirstID    uint64  `json:"firstId"`
-	Epoch      int64   `json:"epoch"`
-	EpochID    uint64  `json:"epochId"`
-	Seq        int64   `json:"number"`
-	InSync     []int64 `json:"nodes"`
-	SharedEnd  int64   `json:"shared"`
+	Version         int     `json:"version"`
+	ID              uint64  `json:"id"`
+	FirstEpoch      int64   `json:"firstEpoch"`
+	FirstEpochStart int64   `json:"firstStart"`
+	FirstEpochID    uint64  `json:"firstId"`
+	Epoch           int64   `json:"epoch"`
+	EpochID         uint64  `json:"epochId"`
+	Seq             int64   `json:"number"`
+	InSyncNodeIDs   []int64 `json:"nodes"`
+	SharedEnd       int64   `json:"shared"`
 }
 
 func (k *Service) recordPath(broker string) string { return filepath.Join(k.dir, broker+suffix) }
@@ -52,8 +52,8 @@ func (k *Service) readRecord(broker string) (epoch.WitnessRecord, error) {
 		return epoch.WitnessRecord{}, errOtherVersion.With("file", k.recordPath(broker))
 	}
 	return epoch.WitnessRecord{
-		ID: s.ID, FirstEpoch: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
-		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Seq: s.Seq, InSync: s.InSync, SharedEnd: s.SharedEnd,
+		ID: s.ID, FirstEpoch: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstEpochStart, ID: s.FirstEpochID},
+		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Seq: s.Seq, InSync: s.InSyncNodeIDs, SharedEnd: s.SharedEnd,
 	}, nil
 }
 

@@ -46,22 +46,22 @@ func (p DamagedPlace) covers(offset int64) bool {
 	return p.UnitName == "" && p.From <= offset && offset < p.To
 }
 
-// KnownDamage sums up a DamageList.
-type KnownDamage struct {
+// DamageSummary sums up a DamageList.
+type DamageSummary struct {
 	RecordCount, UnitCount int64
 	// Places is sorted by offset. A long list has only its first and last places.
 	Places []DamagedPlace
 }
 
 type placeKey struct {
-	from int64
-	unit string
+	from     int64
+	unitName string
 }
 
 // key identifies a unit by its name alone, since a read does not know where its record is.
 func (p DamagedPlace) key() placeKey {
 	if p.UnitName != "" {
-		return placeKey{unit: p.UnitName}
+		return placeKey{unitName: p.UnitName}
 	}
 	return placeKey{from: p.From}
 }
@@ -72,10 +72,10 @@ func (p DamagedPlace) key() placeKey {
 // them. The list is in memory, so after a restart a read or a scrub must find older damage again. Places beyond
 // maxPlaces are only counted, and that count may be too high.
 type DamageList struct {
-	now            func() time.Time
-	mu             sync.Mutex // guards what follows
-	places         map[placeKey]DamagedPlace
-	overflowCounts KnownDamage // counts the places beyond maxPlaces
+	now                 func() time.Time
+	mu                  sync.Mutex // guards what follows
+	places              map[placeKey]DamagedPlace
+	unlistedPlaceCounts DamageSummary // counts the places beyond maxPlaces
 	// removalCount counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under
 	// way.
 	removalCount      int64
@@ -89,7 +89,7 @@ func NewDamageList(m metric.Meter) (*DamageList, error) {
 	set.Gauges("storage.damage.known", "{place}",
 		"Damaged places of log and queues that are known and not repaired, by kind: record, unit.",
 		func(observe instrument.Observe) {
-			k := b.Known()
+			k := b.Summary()
 			observe(k.RecordCount, attribute.String("kind", "record"))
 			observe(k.UnitCount, attribute.String("kind", "unit"))
 		})
@@ -138,16 +138,16 @@ func (b *DamageList) recordConsumerStop(unit string, offset int64) bool {
 	return false
 }
 
-// currentRemovalCount is read before an inspection, for addInspected.
+// currentRemovalCount is read before an inspection, for addUnlessOutdated.
 func (b *DamageList) currentRemovalCount() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.removalCount
 }
 
-// addInspected reports whether it has added a place. It leaves out one that is known, and one that may have been
+// addUnlessOutdated reports whether it has added a place. It leaves out one that is known, and one that may have been
 // repaired or truncated during the inspection: the next read meets that again if it is still there.
-func (b *DamageList) addInspected(p DamagedPlace, version int64) bool {
+func (b *DamageList) addUnlessOutdated(p DamagedPlace, version int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.activeTruncations > 0 || b.removalCount != version {
@@ -182,10 +182,10 @@ func (b *DamageList) add(p DamagedPlace) {
 		b.places[k] = p
 		return
 	}
-	b.overflowCounts.countPlace(p)
+	b.unlistedPlaceCounts.countPlace(p)
 }
 
-func (k *KnownDamage) countPlace(p DamagedPlace) {
+func (k *DamageSummary) countPlace(p DamagedPlace) {
 	if p.UnitName == "" {
 		k.RecordCount++
 	} else {
@@ -203,8 +203,8 @@ func (b *DamageList) RemoveRepaired(from, to int64) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to })
 }
 
-// RemoveFrom removes the places from offset from on, where the log now ends.
-func (b *DamageList) RemoveFrom(from int64) {
+// RemoveFromOffset removes the places from offset from on, where the log now ends.
+func (b *DamageList) RemoveFromOffset(from int64) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from })
 }
 
@@ -214,15 +214,15 @@ func (b *DamageList) remove(gone func(DamagedPlace) bool) {
 	b.removalCount++
 	maps.DeleteFunc(b.places, func(_ placeKey, p DamagedPlace) bool { return gone(p) })
 	if len(b.places) < maxPlaces/2 {
-		b.overflowCounts = KnownDamage{} // The counted places have room when they are found again.
+		b.unlistedPlaceCounts = DamageSummary{} // The counted places have room when they are found again.
 	}
 }
 
-// Known returns the known damage.
-func (b *DamageList) Known() KnownDamage {
+// Summary returns the known damage.
+func (b *DamageList) Summary() DamageSummary {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	k := KnownDamage{RecordCount: b.overflowCounts.RecordCount, UnitCount: b.overflowCounts.UnitCount}
+	k := DamageSummary{RecordCount: b.unlistedPlaceCounts.RecordCount, UnitCount: b.unlistedPlaceCounts.UnitCount}
 	for _, p := range b.places {
 		k.countPlace(p)
 		if !p.consumerStoppedAt.IsZero() && b.now().Sub(p.consumerStoppedAt) < consumerStopTTL {

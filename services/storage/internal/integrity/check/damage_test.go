@@ -23,7 +23,7 @@ func open(t *testing.T) *DamageList {
 }
 
 func (b *DamageList) text() string {
-	k := b.Known()
+	k := b.Summary()
 	s := fmt.Sprintf("%d %d", k.RecordCount, k.UnitCount)
 	for _, p := range k.Places {
 		s += fmt.Sprintf(" %d-%d%s(%s)", p.From, p.To, p.UnitName, p.FoundBy)
@@ -53,7 +53,7 @@ func TestRegistryMergesRanges(t *testing.T) {
 	want("1 1 300-400t/1 unit 7(scrub) 500-600(recovery)")
 	b.RemoveRepaired(300, 400)
 	want("1 0 500-600(recovery)")
-	b.RemoveFrom(500)
+	b.RemoveFromOffset(500)
 	want("0 0")
 }
 
@@ -63,12 +63,12 @@ func TestRegistryIsBounded(t *testing.T) {
 		b.AddRange(ByDispatch, 10*i, 10*i+10)
 	}
 	b.AddRange(ByDispatch, 0, 10) // again
-	k := b.Known()
+	k := b.Summary()
 	if k.RecordCount != 2*maxPlaces || len(b.places) != maxPlaces || len(k.Places) != 2*listedAtEachEnd || k.Places[0].From != 0 || k.Places[2*listedAtEachEnd-1].From != 10*(maxPlaces-1) {
 		t.Errorf("%d, %d in the registry, shows %v", k.RecordCount, len(b.places), k.Places)
 	}
 	b.RemoveRepaired(0, 10*maxPlaces)
-	if k := b.Known(); k.RecordCount != 0 {
+	if k := b.Summary(); k.RecordCount != 0 {
 		t.Errorf("%d left", k.RecordCount)
 	}
 }

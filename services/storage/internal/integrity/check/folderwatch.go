@@ -39,11 +39,11 @@ type FolderWatch struct {
 // NewFolderWatch makes a watch of the folder root, which need not exist yet.
 func NewFolderWatch(fsys vfs.FS, root string) *FolderWatch { return &FolderWatch{FS: fsys, root: root} }
 
-func (g *FolderWatch) lockFile() string { return filepath.Join(g.root, "lock") }
+func (g *FolderWatch) lockFilePath() string { return filepath.Join(g.root, "lock") }
 
 // Start begins the watch: the folder is open and its lock file locked.
 func (g *FolderWatch) Start() error {
-	info, err := g.Stat(g.lockFile())
+	info, err := g.Stat(g.lockFilePath())
 	if err != nil {
 		return err
 	}
@@ -77,11 +77,11 @@ func (g *FolderWatch) checkFolder() error {
 		return nil
 	}
 	logDir := filepath.Join(g.root, "commitlog")
-	for _, name := range []string{g.root, g.lockFile(), logDir} {
+	for _, name := range []string{g.root, g.lockFilePath(), logDir} {
 		info, err := g.Stat(name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && (name != logDir || g.sawLogDir.Load()):
-		case err == nil && name == g.lockFile() && info.ID != g.lockFileID.Load():
+		case err == nil && name == g.lockFilePath() && info.ID != g.lockFileID.Load():
 		case err == nil && name == logDir:
 			g.sawLogDir.Store(true)
 			continue

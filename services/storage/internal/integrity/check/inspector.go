@@ -14,9 +14,9 @@ const (
 	maxWaiting = 256
 )
 
-// Inspector examines the places at which reads have failed, and lists those that are damaged. So a wrong offset or a
+// DamageInspector examines the places at which reads have failed, and lists those that are damaged. So a wrong offset or a
 // race with retention is not taken for damage. All methods may be called concurrently.
-type Inspector struct {
+type DamageInspector struct {
 	damage          *DamageList
 	scrubber        *Scrubber
 	log             *slog.Logger
@@ -24,22 +24,22 @@ type Inspector struct {
 	suspectOffsets  chan int64
 }
 
-// NewInspector makes an Inspector.
-func NewInspector(registry *DamageList, checks *Scrubber, log *slog.Logger) *Inspector {
-	return &Inspector{
+// NewDamageInspector makes an Inspector.
+func NewDamageInspector(registry *DamageList, checks *Scrubber, log *slog.Logger) *DamageInspector {
+	return &DamageInspector{
 		damage: registry, scrubber: checks, log: log,
 		inspectionSlots: make(chan struct{}, maxInspections), suspectOffsets: make(chan int64, maxWaiting),
 	}
 }
 
 // InspectOffset reports whether the log is damaged at an offset. The caller must hold no view of the log.
-func (i *Inspector) InspectOffset(offset int64) bool {
+func (i *DamageInspector) InspectOffset(offset int64) bool {
 	return i.damage.covers(offset) ||
 		i.inspect(func(ctx context.Context) (Finding, bool) { return i.scrubber.DamageAt(ctx, offset) })
 }
 
 // InspectMessage examines the unit at a queue offset and its record. The caller must hold no view of the log.
-func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
+func (i *DamageInspector) InspectMessage(q *queue.Queue, queueOffset int64) {
 	if i.damage.covers(logOffsetOf(q, queueOffset)) {
 		return
 	}
@@ -47,7 +47,7 @@ func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
 }
 
 // InspectStuckMessage inspects the message at which a consumer is stuck. It reports whether damage is the cause.
-func (i *Inspector) InspectStuckMessage(q *queue.Queue, queueOffset int64) bool {
+func (i *DamageInspector) InspectStuckMessage(q *queue.Queue, queueOffset int64) bool {
 	unit := Finding{Kind: UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
 	offset := logOffsetOf(q, queueOffset)
 	if i.damage.recordConsumerStop(unit.Location(), offset) { // A consumer asks for a damaged message again and again.
@@ -66,12 +66,12 @@ func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
 	return units[0].LogOffset
 }
 
-func (i *Inspector) inspect(examine func(context.Context) (Finding, bool)) bool {
+func (i *DamageInspector) inspect(examine func(context.Context) (Finding, bool)) bool {
 	i.inspectionSlots <- struct{}{}
 	defer func() { <-i.inspectionSlots }()
 	version := i.damage.currentRemovalCount()
 	f, damaged := examine(context.Background()) // The result counts even if the reader has given up.
-	if damaged && i.damage.addInspected(placeOf(f, ByRead), version) {
+	if damaged && i.damage.addUnlessOutdated(placeOf(f, ByRead), version) {
 		i.log.Error("a read has met damage; `tandemctl status` names the command that repairs it",
 			slog.String("kind", f.Kind.String()), slog.String("place", f.Location()), slog.String("detail", f.Detail))
 		if f.Kind == BadRecord {
@@ -82,7 +82,7 @@ func (i *Inspector) inspect(examine func(context.Context) (Finding, bool)) bool 
 }
 
 // InspectLater has Run inspect an offset of the log. It does not block.
-func (i *Inspector) InspectLater(offset int64) {
+func (i *DamageInspector) InspectLater(offset int64) {
 	select {
 	case i.suspectOffsets <- offset:
 	default:
@@ -91,7 +91,7 @@ func (i *Inspector) InspectLater(offset int64) {
 
 // Run inspects the suspected offsets until ctx ends. It calls found for those that are damaged, and for the damaged
 // records that the other methods discover.
-func (i *Inspector) Run(ctx context.Context, found func(ctx context.Context, offset int64)) error {
+func (i *DamageInspector) Run(ctx context.Context, found func(ctx context.Context, offset int64)) error {
 	for {
 		select {
 		case offset := <-i.suspectOffsets:

@@ -20,11 +20,11 @@ func TestAnOvertakenInspectionEntersNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		NewInspector(registry, nil, slog.New(slog.DiscardHandler)).inspect(func(context.Context) (Finding, bool) {
+		NewDamageInspector(registry, nil, slog.New(slog.DiscardHandler)).inspect(func(context.Context) (Finding, bool) {
 			tc.meanwhile(registry)
 			return Finding{Kind: BadRecord, Offset: 10, End: 20}, true
 		})
-		if got := registry.Known().RecordCount; got != tc.want {
+		if got := registry.Summary().RecordCount; got != tc.want {
 			t.Errorf("after %s: %d records, want %d", name, got, tc.want)
 		}
 	}

@@ -51,8 +51,8 @@ func (s *Scrubber) newWalkFrom(offset, readAhead int64) *walk {
 	end := l.written.Load()
 	return &walk{
 		log: l, offset: offset, opts: Options{To: end, OnFinding: func(Finding) error { return nil }},
-		buffer:      readBuffer{log: l, limit: end, readAhead: readAhead},
-		probeBuffer: readBuffer{log: l, limit: end, readAhead: probeSize},
+		buffer:       readBuffer{log: l, endOffset: end, readAhead: readAhead},
+		lookupBuffer: readBuffer{log: l, endOffset: end, readAhead: probeSize},
 	}
 }
 
@@ -70,7 +70,7 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 	for back := int64(lookBack); ; back *= 4 {
 		from := max(fileStart, offset-back)
 		w := s.newWalkFrom(from, chunkSize)
-		w.onStep = func(_, end int64) bool { return end > offset }
+		w.stopsAfter = func(_, end int64) bool { return end > offset }
 		err := w.run(ctx)
 		found := slices.Concat(w.reportedDamage, w.pendingDamage)
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Offset <= offset && offset < f.End })

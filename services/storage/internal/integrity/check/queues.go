@@ -44,7 +44,7 @@ type queueCursor struct {
 	nextQueueOffset      int64 // the units below this queue offset have been checked
 	bufStart             int64 // the queue offset of buf[0]
 	firstRecordLogOffset int64 // the log offset of unit 0's record, if the walk has begun before it
-	bufferedUnits        int
+	bufferedUnitCount    int
 	sawRecord            bool
 	foreignUnitsReported bool // it was reported that the units point to records of other queues
 	isBatchQueue         bool // its topic is of type BatchCQ
@@ -63,7 +63,7 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 	}
 	end := offset + int64(v.Size)
 	due := end <= m.walk.opts.DispatchedEnd
-	if !due && !m.walk.opts.MayEndEarly {
+	if !due && !m.walk.opts.LogMayEndEarly {
 		m.walk.result.UndispatchedRecords++
 		return nil
 	}
@@ -95,10 +95,10 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 		f.Harmless, f.Detail = true, "another record in front has the same queue offset: this one cannot be consumed"
 		return m.walk.opts.OnFinding(f)
 	}
-	if err := m.checkUnmatched(ctx, t, k); err != nil {
+	if err := m.checkUnmatchedUnits(ctx, t, k); err != nil {
 		return err
 	}
-	u, err := t.unit(k)
+	u, err := t.unitAt(k)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 		return false, nil
 	}
 	if first && t.queue.Min() == 0 && !queue.IsLight(t.queue.Topic()) {
-		u, err := t.unit(0)
+		u, err := t.unitAt(0)
 		if err == nil && u.LogOffset > offset {
 			t.firstRecordLogOffset, err = m.walk.verifyQueueStart(ctx, t.queue, u.LogOffset)
 		}
@@ -172,7 +172,7 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) error {
 	switch {
 	case u.EqualIgnoringExt(want):
-		return m.reportExtAddress(f)
+		return m.reportConsumeQueueExt(f)
 	case u.Size <= 0 || u.LogOffset < 0:
 		return m.reportMissing(f, due)
 	case u.Blank():
@@ -189,8 +189,8 @@ func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) er
 	return m.walk.opts.OnFinding(f)
 }
 
-// reportExtAddress reports once that tags codes are addresses in ConsumeQueueExt.
-func (m *unitMatcher) reportExtAddress(f Finding) error {
+// reportConsumeQueueExt reports once that tags codes are addresses in ConsumeQueueExt.
+func (m *unitMatcher) reportConsumeQueueExt(f Finding) error {
 	if m.extAddressReported {
 		return nil
 	}
@@ -236,14 +236,14 @@ func (m *unitMatcher) addCursor(topic string, id int32, q Queue) *queueCursor {
 	return t
 }
 
-// unit returns the unit with a queue offset, zeros where there is none.
-func (t *queueCursor) unit(k int64) (queue.Unit, error) {
-	if k < t.bufStart || k >= t.bufStart+int64(t.bufferedUnits) {
+// unitAt returns the unit with a queue offset, zeros where there is none.
+func (t *queueCursor) unitAt(k int64) (queue.Unit, error) {
+	if k < t.bufStart || k >= t.bufStart+int64(t.bufferedUnitCount) {
 		n, err := t.queue.Read(k, t.buf[:])
 		if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
 			return queue.Unit{}, queueReadError(t.queue, err)
 		}
-		t.bufStart, t.bufferedUnits = k, n
+		t.bufStart, t.bufferedUnitCount = k, n
 		if n == 0 {
 			return queue.Unit{}, nil
 		}
@@ -251,10 +251,10 @@ func (t *queueCursor) unit(k int64) (queue.Unit, error) {
 	return t.buf[k-t.bufStart], nil
 }
 
-// checkUnmatched checks the units below a queue offset for which the walk has met no record.
-func (m *unitMatcher) checkUnmatched(ctx context.Context, t *queueCursor, to int64) error {
+// checkUnmatchedUnits checks the units below a queue offset for which the walk has met no record.
+func (m *unitMatcher) checkUnmatchedUnits(ctx context.Context, t *queueCursor, to int64) error {
 	for ; t.nextQueueOffset < to; t.nextQueueOffset++ {
-		u, err := t.unit(t.nextQueueOffset)
+		u, err := t.unitAt(t.nextQueueOffset)
 		if err != nil {
 			return err
 		}
@@ -277,14 +277,14 @@ func (m *unitMatcher) checkUnmatchedUnit(
 	switch {
 	case u.LogOffset < w.opts.From:
 		return true, nil // Its record was removed, or is outside of this walk.
-	case !w.opts.MayEndEarly && u.LogOffset >= w.opts.DispatchedEnd:
+	case !w.opts.LogMayEndEarly && u.LogOffset >= w.opts.DispatchedEnd:
 		return false, nil // The unit was written after the walk began.
 	}
-	if w.isDamaged(u.LogOffset) {
+	if w.isInReportedDamage(u.LogOffset) {
 		return true, nil // The damage is in the record, and was reported.
 	}
 	if !t.sawRecord || queue.IsLight(t.queue.Topic()) {
-		if ok, err := w.isValidAt(ctx, u.LogOffset); ok || err != nil {
+		if ok, err := w.isValidRecordAt(ctx, u.LogOffset); ok || err != nil {
 			return true, errors.Join(err, m.reportForeignQueue(t))
 		}
 	}
@@ -311,8 +311,8 @@ func (m *unitMatcher) reportForeignQueue(t *queueCursor) error {
 	})
 }
 
-// finish checks the remaining units of every queue.
-func (m *unitMatcher) finish(ctx context.Context) error {
+// checkRemainingUnits checks the remaining units of every queue.
+func (m *unitMatcher) checkRemainingUnits(ctx context.Context) error {
 	for _, q := range m.walk.opts.Queues.List() {
 		t := m.cursors[q.Topic()][q.ID()]
 		if t == nil {
@@ -325,7 +325,7 @@ func (m *unitMatcher) finish(ctx context.Context) error {
 			continue // The queue is newer than the walk, or is about to be emptied.
 		}
 		for ; ; t.nextQueueOffset++ {
-			u, err := t.unit(t.nextQueueOffset)
+			u, err := t.unitAt(t.nextQueueOffset)
 			if err != nil {
 				return err
 			}

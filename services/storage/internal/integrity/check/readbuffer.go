@@ -15,7 +15,7 @@ type Log interface {
 // readBuffer reads a log in chunks. The bytes that it returns are valid until the next call.
 type readBuffer struct {
 	log       Log
-	limit     int64 // nothing after it is read
+	endOffset int64 // nothing after it is read
 	readAhead int64 // read at least this much, bytes
 	buf       []byte
 	bufStart  int64
@@ -27,14 +27,14 @@ func fileEnd(log Log, offset int64) int64 {
 	return offset - offset%size + size
 }
 
-// remaining returns how many bytes there are from offset to the end of its file and of the log.
-func (w *readBuffer) remaining(offset int64) int64 {
-	return min(fileEnd(w.log, offset), w.limit) - offset
+// remainingInFile returns how many bytes there are from offset to the end of its file and of the log.
+func (w *readBuffer) remainingInFile(offset int64) int64 {
+	return min(fileEnd(w.log, offset), w.endOffset) - offset
 }
 
 // peek returns the n bytes from offset on, fewer at the end of the file or of the log.
 func (w *readBuffer) peek(ctx context.Context, offset, n int64) ([]byte, error) {
-	room := w.remaining(offset)
+	room := w.remainingInFile(offset)
 	if n = min(n, room); n <= 0 {
 		return nil, nil
 	}

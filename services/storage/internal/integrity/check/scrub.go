@@ -56,7 +56,7 @@ type ScrubOptions struct {
 	From, To       int64
 	BytesPerSecond int64 // bytes of the log in a second; 0: DefaultRate
 	OnFinding      func(Finding) error
-	Progress       func(offset, to int64) // may be nil
+	OnProgress     func(offset, to int64) // may be nil
 }
 
 // ScrubResult sums up a scrub.
@@ -93,8 +93,8 @@ func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error)
 			return o.OnFinding(f)
 		},
 	}
-	if o.Progress != nil {
-		opts.Progress = func(offset int64) { o.Progress(offset, out.To) }
+	if o.OnProgress != nil {
+		opts.OnProgress = func(offset int64) { o.OnProgress(offset, out.To) }
 	}
 	out.Result, err = WalkRecords(ctx, l, opts)
 	for errors.Is(err, ErrLogTruncated) && l.checkNotTruncated() == nil && out.From < min(s.log.FirstOffset(), out.To) {
@@ -134,7 +134,7 @@ func (s *Scrubber) AlignToRecords(ctx context.Context, from, to int64) (int64, i
 	}
 	a, b := from, to
 	w := s.newWalkFrom(from-from%s.log.FileSize(), chunkSize)
-	w.onStep = func(start, end int64) bool {
+	w.stopsAfter = func(start, end int64) bool {
 		if start <= from {
 			a = start
 		}

@@ -25,9 +25,9 @@ const (
 type Options struct {
 	// From is the start of a file, To where the log ends for this walk.
 	From, To int64
-	// MayEndEarly says that the log may end before To; the caller judges the bytes after its last valid record.
+	// LogMayEndEarly says that the log may end before To; the caller judges the bytes after its last valid record.
 	// Otherwise those bytes are damage, unless they are a record that reaches beyond To.
-	MayEndEarly bool
+	LogMayEndEarly bool
 	// Queues, unless nil, are compared with the records. DelayLevels are the delay levels of their units.
 	Queues      Queues
 	DelayLevels record.DelayLevels
@@ -37,8 +37,8 @@ type Options struct {
 	DispatchedEnd int64
 	// OnFinding is called with each finding; an error ends the walk.
 	OnFinding func(Finding) error
-	// Progress, where it is not nil, is called at the start and every 64 KiB with the offset of the walk.
-	Progress func(offset int64)
+	// OnProgress, where it is not nil, is called at the start and every 64 KiB with the offset of the walk.
+	OnProgress func(offset int64)
 
 	// unitPointsToOwnRecord judges a unit of a light queue, which may point beyond To. With nil those are not compared.
 	unitPointsToOwnRecord func(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error)
@@ -47,11 +47,11 @@ type Options struct {
 // Result is what WalkRecords has seen.
 type Result struct {
 	End int64 // the log offset after the last valid record
-	// TailFinding describes the non-zero bytes after End, with Options.MayEndEarly. Its kind is 0 if there are none.
+	// TailFinding describes the non-zero bytes after End, with Options.LogMayEndEarly. Its kind is 0 if there are none.
 	TailFinding    Finding
 	TailRecordSize int64 // the size in the record header at which TailFinding begins, or 0
 
-	Records             int64
+	RecordCount         int64
 	UnitsCompared       int64 // how many units were compared
 	UndispatchedRecords int64 // records after DispatchedEnd: they need no unit yet
 }
@@ -60,8 +60,8 @@ type Result struct {
 func WalkRecords(ctx context.Context, log Log, o Options) (Result, error) {
 	w := &walk{
 		log: log, opts: o, offset: o.From,
-		buffer:      readBuffer{log: log, limit: o.To, readAhead: chunkSize},
-		probeBuffer: readBuffer{log: log, limit: o.To, readAhead: probeSize},
+		buffer:       readBuffer{log: log, endOffset: o.To, readAhead: chunkSize},
+		lookupBuffer: readBuffer{log: log, endOffset: o.To, readAhead: probeSize},
 	}
 	w.result.End = o.From
 	if o.Queues != nil {
@@ -71,7 +71,7 @@ func WalkRecords(ctx context.Context, log Log, o Options) (Result, error) {
 		return w.result, err
 	}
 	if w.matcher != nil {
-		if err := w.matcher.finish(ctx); err != nil {
+		if err := w.matcher.checkRemainingUnits(ctx); err != nil {
 			return w.result, err
 		}
 	}
@@ -85,21 +85,21 @@ type walk struct {
 	result             Result
 	offset             int64
 	buffer             readBuffer
-	probeBuffer        readBuffer
+	lookupBuffer       readBuffer
 	currentRecord      record.View
 	pendingDamage      []Finding // bad records that no valid one has followed yet
 	reportedDamage     []Finding // the reported ranges, sorted by offset
 	matcher            *unitMatcher
 	nextProgressOffset int64 // progress is due from this offset on
-	// onStep, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
-	onStep func(start, end int64) bool
+	// stopsAfter, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
+	stopsAfter func(start, end int64) bool
 }
 
 func (w *walk) run(ctx context.Context) error {
 	for w.offset < w.opts.To {
-		if w.opts.Progress != nil && w.offset >= w.nextProgressOffset {
+		if w.opts.OnProgress != nil && w.offset >= w.nextProgressOffset {
 			w.nextProgressOffset = w.offset + progressStep
-			w.opts.Progress(w.offset)
+			w.opts.OnProgress(w.offset)
 		}
 		from := w.offset
 		size, kind, bad, err := w.checkCurrent(ctx)
@@ -110,7 +110,7 @@ func (w *walk) run(ctx context.Context) error {
 			err = w.acceptRecord(ctx, size)
 		case bad == nil && kind == record.Blank:
 			w.offset = fileEnd(w.log, w.offset)
-			if err = w.reportPending(); err == nil {
+			if err = w.reportPendingDamage(); err == nil {
 				w.result.End = w.offset
 			}
 		case bad == nil && fileEnd(w.log, w.offset)-w.offset < record.BlankSize:
@@ -121,7 +121,7 @@ func (w *walk) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if err != nil || w.onStep != nil && w.onStep(from, w.offset) {
+		if err != nil || w.stopsAfter != nil && w.stopsAfter(from, w.offset) {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (w *walk) run(ctx context.Context) error {
 
 // checkCurrent checks the bytes at the walk's offset.
 func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, bad *record.CorruptError, err error) {
-	room := w.buffer.remaining(w.offset)
+	room := w.buffer.remainingInFile(w.offset)
 	b, err := w.buffer.peek(ctx, w.offset, min(room, headerSize))
 	if err != nil {
 		return 0, 0, nil, err
@@ -147,7 +147,7 @@ func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, 
 		case len(b) < headerSize:
 		case magic != record.MagicV1 && magic != record.MagicV2:
 			n = headerSize // The header is enough to show that no record begins here.
-		case !isRecord(b, w.offset):
+		case !isRecordHeader(b, w.offset):
 			at := int64(binary.BigEndian.Uint64(b[posOffset:]))
 			return 0, 0, &record.CorruptError{Offset: w.offset, Field: "physicalOffset", Want: w.offset, Got: at}, nil
 		case declared > room || declared > maxRecord:
@@ -166,8 +166,8 @@ func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, 
 	return int64(got), kind, bad, nil
 }
 
-// isRecord reports whether a header has the magic of a record, and names the given log offset.
-func isRecord(b []byte, offset int64) bool {
+// isRecordHeader reports whether a header has the magic of a record, and names the given log offset.
+func isRecordHeader(b []byte, offset int64) bool {
 	magic := binary.BigEndian.Uint32(b[posMagic:])
 	return (magic == record.MagicV1 || magic == record.MagicV2) &&
 		int64(binary.BigEndian.Uint64(b[posOffset:])) == offset
@@ -175,10 +175,10 @@ func isRecord(b []byte, offset int64) bool {
 
 // acceptRecord counts the valid record in w.view, checks its unit, and moves past it.
 func (w *walk) acceptRecord(ctx context.Context, size int64) error {
-	if err := w.reportPending(); err != nil {
+	if err := w.reportPendingDamage(); err != nil {
 		return err
 	}
-	w.result.Records++
+	w.result.RecordCount++
 	if w.matcher != nil {
 		if err := w.matcher.checkRecord(ctx, w.offset, &w.currentRecord); err != nil {
 			return err
@@ -189,8 +189,8 @@ func (w *walk) acceptRecord(ctx context.Context, size int64) error {
 	return nil
 }
 
-// reportPending reports the bad records that a valid one has followed.
-func (w *walk) reportPending() error {
+// reportPendingDamage reports the bad records that a valid one has followed.
+func (w *walk) reportPendingDamage() error {
 	for _, f := range w.pendingDamage {
 		if err := w.opts.OnFinding(f); err != nil {
 			return err
@@ -201,8 +201,8 @@ func (w *walk) reportPending() error {
 	return nil
 }
 
-// isDamaged reports whether offset lies in a range that was reported.
-func (w *walk) isDamaged(offset int64) bool {
+// isInReportedDamage reports whether offset lies in a range that was reported.
+func (w *walk) isInReportedDamage(offset int64) bool {
 	i := sort.Search(len(w.reportedDamage), func(i int) bool { return w.reportedDamage[i].End > offset })
 	return i < len(w.reportedDamage) && w.reportedDamage[i].Offset <= offset
 }
@@ -244,11 +244,11 @@ func (w *walk) looksLikeRecord(ctx context.Context, offset int64) (bool, error) 
 	if offset == fileEnd(w.log, w.offset) {
 		return offset < w.opts.To, nil
 	}
-	b, err := w.probeBuffer.peek(ctx, offset, headerSize)
+	b, err := w.lookupBuffer.peek(ctx, offset, headerSize)
 	if err != nil || len(b) < record.BlankSize {
 		return false, err
 	}
-	return binary.BigEndian.Uint32(b[posMagic:]) == record.MagicBlank || len(b) == headerSize && isRecord(b, offset), nil
+	return binary.BigEndian.Uint32(b[posMagic:]) == record.MagicBlank || len(b) == headerSize && isRecordHeader(b, offset), nil
 }
 
 // finishAtTail ends the walk where no valid record follows. last is the end of the non-zero bytes there.
@@ -257,12 +257,12 @@ func (w *walk) finishAtTail(ctx context.Context, f Finding, last int64) error {
 	if err != nil {
 		return err
 	}
-	if w.offset < w.opts.To && (declared == 0 || w.opts.MayEndEarly || w.offset+declared <= w.opts.To) {
+	if w.offset < w.opts.To && (declared == 0 || w.opts.LogMayEndEarly || w.offset+declared <= w.opts.To) {
 		f.End = w.opts.To
 		w.pendingDamage = append(w.pendingDamage, f)
 	}
-	if !w.opts.MayEndEarly || len(w.pendingDamage) == 0 {
-		return w.reportPending()
+	if !w.opts.LogMayEndEarly || len(w.pendingDamage) == 0 {
+		return w.reportPendingDamage()
 	}
 	w.result.TailFinding = w.pendingDamage[0]
 	w.result.TailFinding.End = max(last, w.result.TailFinding.Offset)
@@ -277,7 +277,7 @@ func (w *walk) declaredSize(ctx context.Context) (int64, error) {
 	if w.offset >= w.opts.To {
 		return 0, nil
 	}
-	b, err := w.probeBuffer.peek(ctx, w.offset, record.BlankSize)
+	b, err := w.lookupBuffer.peek(ctx, w.offset, record.BlankSize)
 	if err != nil {
 		return 0, err
 	}
@@ -299,7 +299,7 @@ var magicPrefix = []byte{0xDA, 0xA3, 0x20}
 // findNextRecord looks for a valid record from an offset on. last is the end of the non-zero bytes before it.
 func (w *walk) findNextRecord(ctx context.Context, from int64) (next int64, ok bool, last int64, err error) {
 	for at := from; at < w.opts.To; {
-		end := at + w.buffer.remaining(at)
+		end := at + w.buffer.remainingInFile(at)
 		b, err := w.buffer.peek(ctx, at, chunkSize)
 		if err != nil {
 			return 0, false, 0, err
@@ -317,7 +317,7 @@ func (w *walk) findNextRecord(ctx context.Context, from int64) (next int64, ok b
 			if start < from || start < at-at%w.log.FileSize() {
 				continue
 			}
-			if ok, err := w.isValidAt(ctx, start); ok || err != nil {
+			if ok, err := w.isValidRecordAt(ctx, start); ok || err != nil {
 				return start, ok, last, err
 			}
 		}
@@ -329,8 +329,8 @@ func (w *walk) findNextRecord(ctx context.Context, from int64) (next int64, ok b
 	return 0, false, last, nil
 }
 
-// isValidAt reports whether a valid record begins at offset.
-func (w *walk) isValidAt(ctx context.Context, offset int64) (bool, error) {
+// isValidRecordAt reports whether a valid record begins at offset.
+func (w *walk) isValidRecordAt(ctx context.Context, offset int64) (bool, error) {
 	var v record.View
 	return w.decodeRecordAt(ctx, offset, &v)
 }
@@ -348,17 +348,17 @@ func (w *walk) verifyQueueStart(ctx context.Context, q Queue, offset int64) (int
 	return offset, nil
 }
 
-// decodeRecordAt is isValidAt, and decodes a valid record into v, which is valid until the next probe.
+// decodeRecordAt is isValidRecordAt, and decodes a valid record into v, which is valid until the next probe.
 func (w *walk) decodeRecordAt(ctx context.Context, offset int64, v *record.View) (bool, error) {
-	b, err := w.probeBuffer.peek(ctx, offset, headerSize)
-	if err != nil || len(b) < headerSize || !isRecord(b, offset) {
+	b, err := w.lookupBuffer.peek(ctx, offset, headerSize)
+	if err != nil || len(b) < headerSize || !isRecordHeader(b, offset) {
 		return false, err
 	}
 	size := int64(int32(binary.BigEndian.Uint32(b)))
-	if size < headerSize || size > w.probeBuffer.remaining(offset) || size > maxRecord {
+	if size < headerSize || size > w.lookupBuffer.remainingInFile(offset) || size > maxRecord {
 		return false, nil
 	}
-	if b, err = w.probeBuffer.peek(ctx, offset, size); err != nil {
+	if b, err = w.lookupBuffer.peek(ctx, offset, size); err != nil {
 		return false, err
 	}
 	_, kind, cerr := record.CheckView(b, offset, record.CheckOptions{CRC: true, Offset: true}, v)

@@ -167,7 +167,7 @@ func TestRecords(t *testing.T) {
 			if end == 0 {
 				end = ends[len(ends)-1]
 			}
-			r, found := walk(t, l, check.Options{To: int64(len(l.data)), MayEndEarly: c.open})
+			r, found := walk(t, l, check.Options{To: int64(len(l.data)), LogMayEndEarly: c.open})
 			if end < 0 { // only the place is known
 				if len(found) != 1 || !strings.HasPrefix(found[0], fmt.Sprintf("%d..%d ", ends[10], ends[11])) {
 					t.Errorf("found %v", found)

@@ -56,7 +56,7 @@ func TestWhatACrashLeaves(t *testing.T) {
 			}
 			tc.spoil(t, left, end)
 			r, found := inspect(t, left, "/s")
-			if about := findingsAbout(found, tc.file); len(about) != 1 || about[0].Harmless == clean || r.Damages > 0 != clean {
+			if about := findingsAbout(found, tc.file); len(about) != 1 || about[0].Harmless == clean || r.DamageCount > 0 != clean {
 				t.Errorf("%s, clean stop %t: %+v", tc.name, clean, found)
 			}
 		}
@@ -83,7 +83,7 @@ func TestAHoleIsWhatTheNextStartMakesOfIt(t *testing.T) {
 		testkit.Must(t, l.Close(false))
 		about := findingsAbout(found, "")
 		if kept := rec.End == end; kept != (run == "boot") || len(about) != 1 ||
-			about[0].Harmless == kept || r.Damages > 0 != kept {
+			about[0].Harmless == kept || r.DamageCount > 0 != kept {
 			t.Errorf("%s: the start has kept %t: %+v", run, kept, found)
 		}
 	}
@@ -107,7 +107,7 @@ func TestATruncationThatTheLineageDoesNotKnow(t *testing.T) {
 		testkit.Must(t, l.Truncate(8<<10))
 		r, found := inspect(t, fsys.CrashClone(memfs.All), "/s")
 		if about := findingsAbout(found, "tandem/lineage"); len(about) != 1 ||
-			about[0].Harmless != keep || r.Damages > 0 == keep {
+			about[0].Harmless != keep || r.DamageCount > 0 == keep {
 			t.Errorf("kept %t: %+v", keep, found)
 		}
 	}
@@ -121,14 +121,14 @@ func TestEmptyQueueFiles(t *testing.T) {
 	testkit.Must(t, err)
 	testkit.Must(t, f.Close())
 	left := fsys.CrashClone(memfs.All)
-	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.Queues != 1 {
+	if r, found := inspect(t, left, "/s"); r.DamageCount > 0 || r.QueueCount != 1 {
 		t.Errorf("%+v: %+v", r, found)
 	}
 	testkit.Must(t, l.Close(false))
 	l, _, err = commitlog.Open(left, "/s", commitlog.Options{})
 	testkit.Must(t, err)
 	testkit.Must(t, l.Close(true))
-	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.UndispatchedRecords != 80 || len(found) != 2 { // the next start builds the queues
+	if r, found := inspect(t, left, "/s"); r.DamageCount > 0 || r.UndispatchedRecords != 80 || len(found) != 2 { // the next start builds the queues
 		t.Errorf("after a clean stop: %+v: %+v", r, found)
 	}
 }

@@ -27,7 +27,7 @@ type Options struct {
 	BootID      string // identifies the machine's boot (vfs.Run) for the next start; empty means a new boot
 	Now         time.Time
 	OnFinding   func(check.Finding) error
-	Progress    func(offset, first, end int64) // may be nil
+	OnProgress  func(offset, first, end int64) // may be nil
 }
 
 // Report sums up what Check has seen.
@@ -35,15 +35,15 @@ type Report struct {
 	LogFileCount        int   `json:"files"` // files of the log
 	FirstOffset         int64 `json:"first,string"`
 	End                 int64 `json:"end,string"`
-	Records             int64 `json:"records"`
-	Queues              int   `json:"queues"`
+	RecordCount         int64 `json:"records"`
+	QueueCount          int   `json:"queues"`
 	UnitsCompared       int64 `json:"units"`             // units that were compared
 	UndispatchedRecords int64 `json:"undispatched"`      // records that have no unit yet, and need none
 	CleanStop           bool  `json:"clean"`             // the last stop was clean
 	HasQueueSummary     bool  `json:"summary,omitempty"` // Tandem's summary of queues is there
-	SavedRanges         int   `json:"kept"`              // ranges saved by truncations and repairs
-	Damages             int64 `json:"damages"`
-	HarmlessFindings    int64 `json:"notes"`
+	SavedRangeCount     int   `json:"kept"`              // ranges saved by truncations and repairs
+	DamageCount         int64 `json:"damages"`
+	HarmlessCount       int64 `json:"notes"`
 	FileSize            int64 `json:"fileSize"`
 	DispatchedEnd       int64 `json:"dispatched,string"`
 }
@@ -102,9 +102,9 @@ func (f *folderChecker) reportFinding(x check.Finding) error {
 		}
 	}
 	if x.Harmless {
-		f.report.HarmlessFindings++
+		f.report.HarmlessCount++
 	} else {
-		f.report.Damages++
+		f.report.DamageCount++
 	}
 	return f.opts.OnFinding(x)
 }
@@ -149,12 +149,12 @@ func (f *folderChecker) check(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, queues.Close()) }()
-	f.report.Queues = len(queues.all)
+	f.report.QueueCount = len(queues.all)
 	res, err := f.checkRecords(ctx, queues)
 	if err != nil {
 		return err
 	}
-	f.report.End, f.report.Records, f.report.UnitsCompared, f.report.UndispatchedRecords = res.End, res.Records, res.UnitsCompared, res.UndispatchedRecords
+	f.report.End, f.report.RecordCount, f.report.UnitsCompared, f.report.UndispatchedRecords = res.End, res.RecordCount, res.UnitsCompared, res.UndispatchedRecords
 	for _, judge := range []func() error{
 		f.reportUnitsBeyondEnd, func() error { return f.checkLogEnd(res) }, f.checkSavedState,
 		func() error { return f.checkQueueSummary(queues) }, f.reportSavedRanges,
@@ -175,11 +175,11 @@ func (f *folderChecker) checkRecords(ctx context.Context, queues *queueFiles) (c
 		return check.Result{}, nil
 	}
 	o := check.Options{
-		From: f.log.firstOffset, To: f.log.end, MayEndEarly: true, FromLogStart: true, Queues: queues,
+		From: f.log.firstOffset, To: f.log.end, LogMayEndEarly: true, FromLogStart: true, Queues: queues,
 		DelayLevels: f.opts.DelayLevels, DispatchedEnd: f.report.DispatchedEnd, OnFinding: f.reportFinding,
 	}
-	if f.opts.Progress != nil {
-		o.Progress = func(offset int64) { f.opts.Progress(offset, f.log.firstOffset, f.log.end) }
+	if f.opts.OnProgress != nil {
+		o.OnProgress = func(offset int64) { f.opts.OnProgress(offset, f.log.firstOffset, f.log.end) }
 	}
 	res, err := check.WalkRecords(ctx, f.log, o)
 	f.report.DispatchedEnd = min(f.report.DispatchedEnd, res.End)

@@ -70,7 +70,7 @@ func TestALineageThatIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, found := inspect(t, fsys, "/s")
-	if r.Damages != 0 || len(found) == 0 || !found[0].Harmless || found[0].File != "tandem/lineage" || !strings.Contains(found[0].Detail, "is gone") {
+	if r.DamageCount != 0 || len(found) == 0 || !found[0].Harmless || found[0].File != "tandem/lineage" || !strings.Contains(found[0].Detail, "is gone") {
 		t.Errorf("%+v, %+v", r, found)
 	}
 }
@@ -97,7 +97,7 @@ func TestASlavesEndIsSound(t *testing.T) {
 		}
 		ops := fsys.Ops()
 		r, found := inspect(t, fsys, "/s")
-		if r.Damages != 0 || r.End != end || len(found) > 0 {
+		if r.DamageCount != 0 || r.End != end || len(found) > 0 {
 			t.Errorf("%d bytes less: %+v, %+v", less, r, found)
 		}
 		if fsys.Ops() != ops {
@@ -129,11 +129,11 @@ func TestTornEnds(t *testing.T) {
 	}
 	write(crash, end, "half a record")
 	r, found := inspect(t, crash, "/s")
-	if r.Damages != 0 || found[len(found)-1].Kind != check.TornEnd || found[len(found)-1].Offset != end {
+	if r.DamageCount != 0 || found[len(found)-1].Kind != check.TornEnd || found[len(found)-1].Offset != end {
 		t.Errorf("after a crash: %+v, %+v", r, found)
 	}
 	write(fsys, end-40, "xxxxx")
-	if r, found := inspect(t, fsys, "/s"); r.Damages == 0 || found[1].Kind != check.BadRecord || found[1].End != end {
+	if r, found := inspect(t, fsys, "/s"); r.DamageCount == 0 || found[1].Kind != check.BadRecord || found[1].End != end {
 		t.Errorf("the last record, which was durable: %+v, %+v", r, found)
 	}
 }
@@ -151,7 +151,7 @@ func TestBytesThatCannotBeRead(t *testing.T) {
 		return memfs.Proceed
 	})
 	r, found := inspect(t, fsys, "/s")
-	if r.Damages < 2 || r.Records < 60 {
+	if r.DamageCount < 2 || r.RecordCount < 60 {
 		t.Errorf("%+v", r)
 	}
 	reported := false

@@ -53,7 +53,7 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 						t.Logf("note: %+v", f)
 					}
 				}
-				if r.Records == 0 || r.Queues == 0 || r.CleanStop && r.UnitsCompared == 0 {
+				if r.RecordCount == 0 || r.QueueCount == 0 || r.CleanStop && r.UnitsCompared == 0 {
 					t.Error("nothing was checked")
 				}
 				if after := testkit.Tree(t, root); len(after) != len(before) {
@@ -75,7 +75,7 @@ func TestAQueueOfOthers(t *testing.T) {
 	root := testkit.Folder(t, "light-queues")
 	testkit.Must(t, os.CopyFS(filepath.Join(root, "consumequeue/Odd"), os.DirFS(filepath.Join(root, "consumequeue/%LMQ%a"))))
 	r, found := inspect(t, vfs.OS(), root)
-	if r.Damages > 0 || len(found) != 1 || !found[0].Harmless || found[0].Topic != "Odd" {
+	if r.DamageCount > 0 || len(found) != 1 || !found[0].Harmless || found[0].Topic != "Odd" {
 		t.Errorf("%+v: %+v", r, found)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // checkKeyIndex compares the key index with the log. It skips a folder with other damage, as it would only report the
 // consequences.
 func (f *folderChecker) checkKeyIndex(ctx context.Context) error {
-	if f.log.fileCount == 0 || f.report.Damages > 0 || !keyindex.Exists(f.fsys, f.root) {
+	if f.log.fileCount == 0 || f.report.DamageCount > 0 || !keyindex.Exists(f.fsys, f.root) {
 		return nil
 	}
 	log := &logViewer{logFiles: f.log, read: func(p []byte, at int64) error { return f.log.ReadAt(ctx, p, at) }}

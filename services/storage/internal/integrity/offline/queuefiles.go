@@ -41,7 +41,7 @@ type queueReader struct {
 	fileStarts []int64 // the byte position of each file in the queue
 
 	recreatedAtLogOffset int64                  // the log offset at which the queue has restarted
-	packed               *queuefile.PackedQueue // is nil unless the queue is packed, and has no files
+	packedQueue          *queuefile.PackedQueue // is nil unless the queue is packed, and has no files
 
 	file          vfs.File // the file that was read last
 	openFileStart int64
@@ -105,7 +105,7 @@ func (f *folderChecker) openQueues() (*queueFiles, error) {
 	if err := s.addPacked(f.root, f.state.queueSummary); err != nil {
 		return nil, err
 	}
-	s.setRecreated(f.state.recreatedQueues)
+	s.setRecreationOffsets(f.state.recreatedQueues)
 	return s, nil
 }
 
@@ -126,13 +126,13 @@ func (s *queueFiles) addPacked(root string, u *summary.Summary) (err error) {
 	for _, x := range u.Queues {
 		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max &&
 			s.byTopic[x.Topic][x.ID] == nil {
-			s.add(&queueReader{owner: s, topic: x.Topic, id: x.ID, fileStarts: []int64{e.From * queue.UnitSize}, packed: e})
+			s.add(&queueReader{owner: s, topic: x.Topic, id: x.ID, fileStarts: []int64{e.From * queue.UnitSize}, packedQueue: e})
 		}
 	}
 	return nil
 }
 
-func (s *queueFiles) setRecreated(list []summary.Extent) {
+func (s *queueFiles) setRecreationOffsets(list []summary.Extent) {
 	for _, e := range list {
 		if q := s.byTopic[e.Topic][e.ID]; q != nil {
 			q.recreatedAtLogOffset = e.Min
@@ -180,7 +180,7 @@ func (q *queueReader) Recreated() int64 { return q.recreatedAtLogOffset }
 // Read implements Queue.
 func (q *queueReader) Read(from int64, dst []queue.Unit) (int, error) {
 	pos := from * queue.UnitSize
-	if e := q.packed; e != nil {
+	if e := q.packedQueue; e != nil {
 		if from < e.From || from >= e.To {
 			return 0, nil
 		}

@@ -79,7 +79,7 @@ func TestAStoreWithARecreatedTopicIsSound(t *testing.T) {
 		s.dispatch()
 		s.fsys.SetHook(nil)
 		for i, left := range crashes {
-			if r, found := inspect(t, left, "/s"); r.Damages > 0 {
+			if r, found := inspect(t, left, "/s"); r.DamageCount > 0 {
 				t.Errorf("%d new messages, crash %d: %+v", count, i, found)
 			}
 		}
@@ -92,7 +92,7 @@ func TestAStoreWithARecreatedTopicIsSound(t *testing.T) {
 		testkit.Must(t, s.log.Close(true))
 		sound := func(whose string) {
 			r, found := inspect(t, s.fsys, "/s")
-			if r.Damages > 0 || r.UnitsCompared != int64(count) || r.UndispatchedRecords > 0 || len(found) > 1 {
+			if r.DamageCount > 0 || r.UnitsCompared != int64(count) || r.UndispatchedRecords > 0 || len(found) > 1 {
 				t.Errorf("%d new messages, folder of %s: %+v: %+v", count, whose, r, found)
 			}
 		}
@@ -121,7 +121,7 @@ func TestLostUnitsOfARecreatedTopic(t *testing.T) {
 	if found := s.scrub(0, 0); len(found) != 2 || found[0].Offset != begin || found[0].Kind != check.UnitMissing {
 		t.Errorf("scrub: %+v", found)
 	}
-	if r, found := inspect(t, s.fsys.CrashClone(memfs.All), "/s"); r.Damages != 2 {
+	if r, found := inspect(t, s.fsys.CrashClone(memfs.All), "/s"); r.DamageCount != 2 {
 		t.Errorf("check: %+v", found)
 	}
 }

@@ -17,11 +17,11 @@ func TestAStoreWithADeletedTopicIsSound(t *testing.T) {
 		t.Errorf("scrub: %+v", found)
 	}
 	testkit.Must(t, errors.Join(s.queues.Close(), s.log.Close(true)))
-	if r, found := inspect(t, s.fsys, "/s"); r.Damages > 0 || r.UnitsCompared != 100 || r.UndispatchedRecords > 0 {
+	if r, found := inspect(t, s.fsys, "/s"); r.DamageCount > 0 || r.UnitsCompared != 100 || r.UndispatchedRecords > 0 {
 		t.Errorf("%+v: %+v", r, found)
 	}
 	testkit.Must(t, s.fsys.Remove("/s/tandem/shelf"))
-	if r, _ := inspect(t, s.fsys, "/s"); r.Damages == 0 {
+	if r, _ := inspect(t, s.fsys, "/s"); r.DamageCount == 0 {
 		t.Error("the loss of the shelf is not reported")
 	}
 }

@@ -53,8 +53,8 @@ func CheckLogFileSizes(fsys vfs.FS, root string) error {
 	return e.WithRemedy("bring the file back; or start this node in an empty folder, as a slave of a node that has the log")
 }
 
-// knownEnd returns an offset that the log is known to have reached on the disk.
-func (s *savedState) knownEnd() (end int64) {
+// durableEnd returns an offset that the log is known to have reached on the disk.
+func (s *savedState) durableEnd() (end int64) {
 	if s.writtenByTandem {
 		end = s.flushedEnd
 	}
@@ -84,7 +84,7 @@ func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 			return i, want
 		}
 	}
-	if f := files[0]; want == 0 && len(files) == 1 && f.size%fileSizeAlignment != 0 && s.knownEnd() > f.start+f.size {
+	if f := files[0]; want == 0 && len(files) == 1 && f.size%fileSizeAlignment != 0 && s.durableEnd() > f.start+f.size {
 		return 0, 0
 	}
 	return -1, want
@@ -94,7 +94,7 @@ func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 func (f *folderChecker) reportShortFile(name string, file logFile, want int64) error {
 	if want == 0 {
 		return f.reportDamage(name, "was truncated: it has %d bytes, and the log was held up to %d",
-			file.size, f.state.knownEnd())
+			file.size, f.state.durableEnd())
 	}
 	return f.reportDamage(name, "was truncated: it has %d bytes and must have %d", file.size, want)
 }

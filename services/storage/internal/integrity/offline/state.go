@@ -27,13 +27,13 @@ const (
 
 // savedState has the contents of the folder's small files. A field is nil if its file is missing or unreadable.
 type savedState struct {
-	checkpoint           *checkpoint.File
-	flushedEnd           int64
-	writtenByTandem      bool // Tandem has written the checkpoint, so flushed is valid
-	lineage              *epoch.Lineage
-	queueSummary         *summary.Summary
-	recreatedQueues      []summary.Extent
-	hasInterruptedChange bool // a truncation or a repair was interrupted
+	checkpoint             *checkpoint.File
+	flushedEnd             int64
+	writtenByTandem        bool // Tandem has written the checkpoint, so flushed is valid
+	lineage                *epoch.Lineage
+	queueSummary           *summary.Summary
+	recreatedQueues        []summary.Extent
+	hasUnfinishedLogChange bool // a truncation or a repair was interrupted
 }
 
 func (f *folderChecker) readState() error {
@@ -171,7 +171,7 @@ func (f *folderChecker) readInterruptedChanges() error {
 		return f.reportDamage(truncationFile, "%v", err)
 	}
 	if c != nil {
-		f.state.hasInterruptedChange = true
+		f.state.hasUnfinishedLogChange = true
 		if err := f.reportHarmless(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
 			c.NewEnd); err != nil {
 			return err
@@ -182,7 +182,7 @@ func (f *folderChecker) readInterruptedChanges() error {
 		return f.reportDamage(overwrite.IntentFile, "%v", err)
 	}
 	if p != nil {
-		f.state.hasInterruptedChange = true
+		f.state.hasUnfinishedLogChange = true
 		return f.reportHarmless(overwrite.IntentFile,
 			"a repair of [%d, %d) was interrupted: the next start finishes it", p.From, p.To)
 	}
@@ -191,7 +191,7 @@ func (f *folderChecker) readInterruptedChanges() error {
 
 // checkLogEnd compares the log's end with the checkpoint, and reports lost bytes or a torn write.
 func (f *folderChecker) checkLogEnd(res check.Result) error {
-	if f.state.hasInterruptedChange {
+	if f.state.hasUnfinishedLogChange {
 		return nil
 	}
 	tail, tailSize := res.TailFinding, res.TailRecordSize
@@ -229,7 +229,7 @@ func (f *folderChecker) checkLogEnd(res check.Result) error {
 // checkSavedState compares the checkpoint and the epoch history with the log.
 func (f *folderChecker) checkSavedState() error {
 	end := f.report.End
-	if f.state.hasInterruptedChange {
+	if f.state.hasUnfinishedLogChange {
 		return nil
 	}
 	if c := f.state.checkpoint; c != nil && f.state.writtenByTandem {
@@ -284,7 +284,7 @@ func (f *folderChecker) checkLineageDurableEnd(held, end int64) error {
 // checkQueueSummary compares the summary of the queues with the log and the queues.
 func (f *folderChecker) checkQueueSummary(queues *queueFiles) error {
 	s := f.state.queueSummary
-	if s == nil || f.state.hasInterruptedChange {
+	if s == nil || f.state.hasUnfinishedLogChange {
 		return nil
 	}
 	if s.Dispatched > max(f.report.End, f.state.flushedEnd) {
@@ -358,6 +358,6 @@ func (f *folderChecker) reportSavedRanges() error {
 			return err
 		}
 	}
-	f.report.SavedRanges = len(all) + len(repaired)
+	f.report.SavedRangeCount = len(all) + len(repaired)
 	return nil
 }

@@ -6,7 +6,7 @@ import "context"
 // there. It changes nothing and may run beside a repair. The caller checks the records.
 func (k *Repairer) ReadFromPeer(ctx context.Context, source string, from, to int64) ([]byte, error) {
 	j := &job{Repairer: k, Request: Request{SourceAddress: source}}
-	if err := j.compareEpochs(ctx); err != nil {
+	if err := j.findDivergence(ctx); err != nil {
 		return nil, err
 	}
 	if j.commonEpochCount == 0 || to > j.divergesAt {

@@ -29,9 +29,9 @@ func (j *job) repairRange(ctx context.Context, s logRange) RangeResult {
 		return r
 	}
 	for at := s.from; at < s.to; {
-		data, err := j.fetch(ctx, at, s.to)
+		data, err := j.fetchRecords(ctx, at, s.to)
 		if err == nil {
-			err = j.replace(at, data, &r)
+			err = j.overwriteLocal(at, data, &r)
 		}
 		if err != nil {
 			r.Err = err
@@ -125,8 +125,8 @@ func (j *job) compareChecksum(ctx context.Context, from int64, data []byte) erro
 	return nil
 }
 
-// fetch returns the source's next complete records in [at, to), within one file, and verifies them.
-func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
+// fetchRecords returns the source's next complete records in [at, to), within one file, and verifies them.
+func (j *job) fetchRecords(ctx context.Context, at, to int64) ([]byte, error) {
 	size := j.log.FileSize()
 	end := at - at%size + size
 	for want := int64(fetchSize); ; want *= 2 {
@@ -178,8 +178,8 @@ func completeRecordsSize(b []byte, at, fileEnd int64) (int, error) {
 	return n, nil
 }
 
-// replace writes verified bytes into the log, and repairs their units.
-func (j *job) replace(at int64, data []byte, r *RangeResult) error {
+// overwriteLocal writes verified bytes into the log, and repairs their units.
+func (j *job) overwriteLocal(at int64, data []byte, r *RangeResult) error {
 	if j.DryRun {
 		have, err := j.readLocal(at, at+int64(len(data)))
 		for i := range have {

@@ -14,15 +14,15 @@ import (
 //	storage.repair.bytes   By  bytes of the log that were replaced
 //	storage.repair.ranges  1   ranges dealt with, by result: repaired, left
 type metrics struct {
-	replacedBytes metric.Int64Counter
-	ranges        metric.Int64Counter
+	replacedBytes  metric.Int64Counter
+	rangesByResult metric.Int64Counter
 }
 
 func newMetrics(m metric.Meter) (*metrics, error) {
 	set := instrument.New(m)
 	return &metrics{
-		replacedBytes: set.Counter("storage.repair.bytes", "By", "Bytes of the log that repairs have replaced."),
-		ranges:        set.Counter("storage.repair.ranges", "1", "Ranges that repairs have dealt with, by result: repaired, left."),
+		replacedBytes:  set.Counter("storage.repair.bytes", "By", "Bytes of the log that repairs have replaced."),
+		rangesByResult: set.Counter("storage.repair.ranges", "1", "Ranges that repairs have dealt with, by result: repaired, left."),
 	}, set.Err()
 }
 
@@ -32,5 +32,5 @@ func (m *metrics) countRange(changed int64, failed bool) {
 		result = "left"
 	}
 	m.replacedBytes.Add(context.Background(), changed)
-	m.ranges.Add(context.Background(), 1, metric.WithAttributes(attribute.String("result", result)))
+	m.rangesByResult.Add(context.Background(), 1, metric.WithAttributes(attribute.String("result", result)))
 }

@@ -22,8 +22,8 @@ type Request struct {
 	DryRun        bool
 	ScrubRate     int64                     // the scrub's bytes per second
 	OnFinding     func(check.Finding) error // gets each finding of the scrub
-	Progress      func(offset, to int64)    // gets the scrub's progress; may be nil
-	OnRange       func(RangeResult) error
+	OnProgress    func(offset, to int64)    // gets the scrub's progress; may be nil
+	OnRangeResult func(RangeResult) error
 }
 
 // RangeResult says what was done with one range of the log.
@@ -58,14 +58,14 @@ type job struct {
 type logRange struct{ from, to int64 }
 
 // Repair carries out r. An error means that the repair could not begin or not finish. A range that cannot be repaired
-// is passed to OnRange with its own error.
+// is passed to OnRangeResult with its own error.
 func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
 	if !k.jobMu.TryLock() {
 		return Summary{}, ErrBusy
 	}
 	defer k.jobMu.Unlock()
 	j := &job{Repairer: k, Request: r}
-	if err := j.compareEpochs(ctx); err != nil {
+	if err := j.findDivergence(ctx); err != nil {
 		return j.summary, err
 	}
 	if err := j.findDamage(ctx); err != nil {
@@ -84,8 +84,8 @@ func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
 	return j.summary, nil
 }
 
-// compareEpochs finds out up to where the source has this node's history.
-func (j *job) compareEpochs(ctx context.Context) error {
+// findDivergence finds out up to where the source has this node's history.
+func (j *job) findDivergence(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var err error
@@ -117,7 +117,7 @@ func (j *job) explainRefusal(err error) error {
 // findDamage fills in the ranges and units that are to be repaired.
 func (j *job) findDamage(ctx context.Context) error {
 	s := check.ScrubOptions{
-		From: j.From, To: j.To, BytesPerSecond: j.ScrubRate, Progress: j.Progress, OnFinding: j.addFinding,
+		From: j.From, To: j.To, BytesPerSecond: j.ScrubRate, OnProgress: j.OnProgress, OnFinding: j.addFinding,
 	}
 	if j.From == 0 && j.To == 0 {
 		_, err := j.scrub(ctx, s)
@@ -187,7 +187,7 @@ func (j *job) reportRange(ctx context.Context, r RangeResult) error {
 			log.InfoContext(ctx, "range repaired")
 		}
 	}
-	return j.OnRange(r)
+	return j.OnRangeResult(r)
 }
 
 // canContinueAfter reports whether the next range is worth a try after err.

@@ -169,9 +169,9 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	testkit.Must(s.t, err)
 	var all []repair.RangeResult
 	r.OnFinding = func(check.Finding) error { return nil }
-	r.OnRange = func(x repair.RangeResult) error { all = append(all, x); return nil }
+	r.OnRangeResult = func(x repair.RangeResult) error { all = append(all, x); return nil }
 	sum, err := k.Repair(s.t.Context(), r)
-	known := registry.Known()
+	known := registry.Summary()
 	if complete := r.From == 0 && r.To == 0 && !r.DryRun && err == nil; complete && (known.RecordCount+known.UnitCount == 0) != (sum.UnrepairedRanges == 0) {
 		s.t.Errorf("the registry has %+v after %+v", known, sum)
 	}

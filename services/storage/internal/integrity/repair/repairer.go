@@ -124,7 +124,7 @@ func (k *Repairer) scrub(ctx context.Context, s check.ScrubOptions) (check.Scrub
 	if err == nil {
 		k.opts.Damage.RemoveStale(out.From, out.To, began)
 		k.opts.Log.InfoContext(ctx, "log scrubbed", slog.Int64("from", out.From), slog.Int64("to", out.To),
-			slog.Int64("records", out.Records), slog.Int64("damages", out.DamageCount))
+			slog.Int64("records", out.RecordCount), slog.Int64("damages", out.DamageCount))
 	}
 	return out, err
 }

@@ -71,10 +71,10 @@ type Link struct {
 
 	failureLog loglevel.FailureTracker
 
-	saveLock     syncx.Lock    // guards the next three fields
-	versionsFile *versionsFile // It is nil without a ConfigSyncAddress.
-	savedAt      time.Time
-	saveFailing  bool
+	saveLock        syncx.Lock    // guards the next three fields
+	versionsFile    *versionsFile // It is nil without a ConfigSyncAddress.
+	versionsSavedAt time.Time
+	saveFailing     bool
 
 	mu           sync.Mutex // guards the following
 	healthWatch  *epoch.ConfigSyncWatch
@@ -136,7 +136,7 @@ func (l *Link) ActingMaster() *configsyncv1.StandIn {
 // OnRoleWatcherChange records that the config sync node at addr starts or stops taking its role from this storage.
 func (l *Link) OnRoleWatcherChange(addr string) {
 	if l.opts.ConfigSyncAddress == "" {
-		l.publishHealth(tableNotUsedReport(addr))
+		l.publishHealth(topicTableIgnoredReport(addr))
 		return
 	}
 	l.probeNow.Send()
@@ -194,7 +194,7 @@ func (l *Link) observeProbe(st *configsyncv1.StatusResponse, err error) bool {
 	if f.probe.Answered && now.Sub(l.failingSince) < min(roleGrace, l.opts.ConfigSyncTimeout) {
 		shown = HealthReport{Address: l.opts.ConfigSyncAddress}
 	}
-	isBehind := !l.hasFixedRole && l.versions.blocksLeading() // A committed version can arrive before its change.
+	isBehind := !l.hasFixedRole && l.versions.isTooStaleToLead() // A committed version can arrive before its change.
 	l.mu.Unlock()
 	l.publishHealth(shown)
 	return f.health.Reason == "" && !isBehind

@@ -25,7 +25,7 @@ const (
 // HealthReport says what is wrong with the config sync node at Address, and what to do. Reason is empty if nothing is.
 type HealthReport struct{ Address, Reason, Remedy string }
 
-func tableNotUsedReport(addr string) HealthReport {
+func topicTableIgnoredReport(addr string) HealthReport {
 	return HealthReport{addr, ReasonTableNotUsed, "this storage ignores the queues and permissions of topics, so messages " +
 		"can land where no group reads: set configsync.address: " + addr + " and restart it"}
 }
@@ -45,7 +45,7 @@ func (o Options) interpretProbe(
 	role StorageRole, table topics.State, st *configsyncv1.StatusResponse, err error,
 ) probeResult {
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // The table's state reports a wrong service.
-		remedy := "start it, or correct configsync.address" + o.impactText(role)
+		remedy := "start it, or correct configsync.address" + o.outageImpactText(role)
 		return probeResult{health: HealthReport{o.ConfigSyncAddress, ReasonDown, remedy}}
 	}
 	ours := st.GetCluster() == o.Cluster && st.GetBrokerName() == o.BrokerName
@@ -76,12 +76,12 @@ func (o Options) interpretProbe(
 	}
 	switch r := &f.health; {
 	case unfit != "":
-		r.Reason, r.Remedy = ReasonUnfit, unfit+o.impactText(role)
+		r.Reason, r.Remedy = ReasonUnfit, unfit+o.outageImpactText(role)
 	case role.WritableEpoch > 0 && !f.probe.ServesConsumers && !own:
 		r.Reason, r.Remedy = ReasonNotLeading,
-			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.impactText(role)
+			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.outageImpactText(role)
 	case role.WritableEpoch > 0 && !f.probe.ServesConsumers:
-		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.impactText(role)
+		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.outageImpactText(role)
 	case role.IsConnectedSlave && own && !follows:
 		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
 	case !table.UpToDate:
@@ -90,8 +90,8 @@ func (o Options) interpretProbe(
 	return f
 }
 
-// impactText ends a remedy with what follows from a config sync node that cannot lead.
-func (o Options) impactText(role StorageRole) string {
+// outageImpactText ends a remedy with what follows from a config sync node that cannot lead.
+func (o Options) outageImpactText(role StorageRole) string {
 	const stopped = ". Until then topics cannot be changed, and consumers wait or go on at a slave"
 	switch {
 	case role.WritableEpoch == 0:

@@ -26,7 +26,7 @@ type versionTracker struct {
 	// copy them: else the loss of a master just after a change would keep every slave from leading.
 	pendingCommit *storagev1.TableVersions
 	pendingSince  time.Time
-	// committedSinceProbe has what commitNow has committed since the last probe. A running probe may show older ones.
+	// committedSinceProbe has what commitConfirmed has committed since the last probe. A running probe may show older ones.
 	committedSinceProbe *storagev1.TableVersions
 
 	// A master keeps the committed version of the offsets for leaderlessTimeout, from leaderlessSince on.
@@ -68,9 +68,9 @@ func (n *versionTracker) observe(now time.Time, role StorageRole, f probeResult)
 	n.pendingCommit, n.pendingSince = f.versions, now
 }
 
-// commitNow commits the versions of an operator's change at once, because enough config sync nodes have saved them. No
+// commitConfirmed commits the versions of an operator's change at once, because enough config sync nodes have saved them. No
 // earlier probe can lower them again. It reports false if a later master has committed versions.
-func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersions) bool {
+func (n *versionTracker) commitConfirmed(number int64, versions *storagev1.TableVersions) bool {
 	if n.committed.GetEpoch() > number {
 		return false
 	}
@@ -112,8 +112,8 @@ func (n *versionTracker) commit(number int64, versions *storagev1.TableVersions,
 	}
 }
 
-// adopt takes a peer's committed versions if they are newer, and reports whether they were.
-func (n *versionTracker) adopt(committed *storagev1.TablesNote) bool {
+// adoptIfNewer takes a peer's committed versions if they are newer, and reports whether they were.
+func (n *versionTracker) adoptIfNewer(committed *storagev1.TablesNote) bool {
 	later := cmp.Or(cmp.Compare(committed.GetEpoch(), n.committed.GetEpoch()),
 		cmp.Compare(committed.GetNumber(), n.committed.GetNumber()))
 	if later <= 0 || !n.isOfThisLog(committed) || epochs.GenerationOf(committed.GetEpoch()) > n.siteGeneration {
@@ -136,8 +136,8 @@ func (n *versionTracker) isLocalBehind() bool {
 	return tableversion.FindOutdated(n.local, n.committed.GetVersions()).Any()
 }
 
-// blocksLeading reports whether the local config sync node has shown that it lacks changes which keep it from leading.
-func (n *versionTracker) blocksLeading() bool {
+// isTooStaleToLead reports whether the local config sync node has shown that it lacks changes which keep it from leading.
+func (n *versionTracker) isTooStaleToLead() bool {
 	lacks := tableversion.FindOutdated(n.local, n.committed.GetVersions())
 	return n.local != nil && (lacks.Topics || lacks.Groups || lacks.Accounts || lacks.ConfirmedOffsets)
 }
@@ -165,7 +165,7 @@ func (l *Link) LatestCommittedVersions() *storagev1.TablesNote {
 func (l *Link) AdoptVersions(committed *storagev1.TablesNote) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.versions.adopt(committed) && l.versions.isLocalBehind() {
+	if l.versions.adoptIfNewer(committed) && l.versions.isLocalBehind() {
 		l.probeNow.Send() // The last probe may be older than these versions.
 	}
 }
@@ -175,7 +175,7 @@ func (l *Link) AdoptVersions(committed *storagev1.TablesNote) {
 func (l *Link) CommitVersions(number int64, versions *storagev1.TableVersions) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.opts.ConfigSyncAddress == "" || l.versions.commitNow(number, versions)
+	return l.opts.ConfigSyncAddress == "" || l.versions.commitConfirmed(number, versions)
 }
 
 // GiveUpMissingChanges lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster
@@ -184,7 +184,7 @@ func (l *Link) GiveUpMissingChanges(number int64, wasMaster bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.opts.ConfigSyncAddress == "" || l.hasFixedRole || !l.versions.isLocalBehind() || wasMaster &&
-		!l.versions.blocksLeading() {
+		!l.versions.isTooStaleToLead() {
 		return
 	}
 	l.versions.commit(number, nil, false)
@@ -199,5 +199,5 @@ func (l *Link) TablesBehind() bool { return l.StateForElection().TablesBehind }
 func (l *Link) NeedsPeerTablesToLead() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.hasFixedRole && l.versions.blocksLeading()
+	return !l.hasFixedRole && l.versions.isTooStaleToLead()
 }

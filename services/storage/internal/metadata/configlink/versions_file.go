@@ -37,7 +37,7 @@ func openVersionsFile(fsys vfs.FS, root string, log *slog.Logger) *versionsFile 
 // isSaveDue reports whether the committed versions are to be saved now.
 func (l *Link) isSaveDue(now time.Time, committed *storagev1.TablesNote) bool {
 	is, was := committed.GetVersions(), l.versionsFile.LastSaved.GetVersions()
-	return now.Sub(l.savedAt) >= saveOffsetsEvery ||
+	return now.Sub(l.versionsSavedAt) >= saveOffsetsEvery ||
 		committed.GetUnfollowed() != l.versionsFile.LastSaved.GetUnfollowed() ||
 		!proto.Equal(is.GetTopics(), was.GetTopics()) || !proto.Equal(is.GetGroups(), was.GetGroups()) ||
 		!proto.Equal(is.GetAccounts(), was.GetAccounts()) ||
@@ -51,7 +51,7 @@ func (l *Link) writeVersions(now time.Time, committed *storagev1.TablesNote) err
 	}
 	err := l.versionsFile.Save(committed)
 	if err == nil {
-		l.savedAt = now
+		l.versionsSavedAt = now
 	} else if !l.saveFailing {
 		l.opts.Log.Warn("the note of the leader's tables is not saved", "file", l.versionsFile.Path, "error", err)
 	}
@@ -62,7 +62,7 @@ func (l *Link) writeVersions(now time.Time, committed *storagev1.TablesNote) err
 // runSaver keeps the file up to date until ctx ends. It runs beside the probes, which a slow disk must not delay.
 func (l *Link) runSaver(ctx context.Context) {
 	for backoff.Sleep(ctx, probeEvery) {
-		_ = l.Save(ctx) // The failure is logged, and the next round tries again.
+		_ = l.SaveVersions(ctx) // The failure is logged, and the next round tries again.
 	}
 	if l.saveLock.Acquire(context.WithoutCancel(ctx)) == nil {
 		defer l.saveLock.Release()
@@ -70,9 +70,9 @@ func (l *Link) runSaver(ctx context.Context) {
 	}
 }
 
-// Save returns nil when the disk has the committed versions, apart from the version of the consumer offsets. Callers
+// SaveVersions returns nil when the disk has the committed versions, apart from the version of the consumer offsets. Callers
 // that wait at the same time share one write.
-func (l *Link) Save(ctx context.Context) error {
+func (l *Link) SaveVersions(ctx context.Context) error {
 	if l.versionsFile == nil {
 		return nil
 	}

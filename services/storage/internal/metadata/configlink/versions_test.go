@@ -50,7 +50,7 @@ func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
 
 func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
 	var n versionTracker
-	n.adopt(&storagev1.TablesNote{LogId: 9, Epoch: 50, Number: 1, Versions: topicsAt(99)})
+	n.adoptIfNewer(&storagev1.TablesNote{LogId: 9, Epoch: 50, Number: 1, Versions: topicsAt(99)})
 	n.observe(time.Now(), StorageRole{LogID: 7}, probeResult{versions: topicsAt(4)})
 	for i, step := range []struct {
 		committed *storagev1.TablesNote
@@ -62,7 +62,7 @@ func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
 		{&storagev1.TablesNote{LogId: 7, Epoch: 1, Number: 8, Versions: topicsAt(4)}, true},
 		{&storagev1.TablesNote{LogId: 7, Epoch: 3, Number: 2}, false},
 	} {
-		if n.adopt(step.committed); n.isLocalBehind() != step.behind || n.committed.GetUnfollowed() {
+		if n.adoptIfNewer(step.committed); n.isLocalBehind() != step.behind || n.committed.GetUnfollowed() {
 			t.Errorf("step %d: behind is %t with the note %v", i, n.isLocalBehind(), n.committed)
 		}
 	}
@@ -124,7 +124,7 @@ func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
 	n.observe(now, StorageRole{WritableEpoch: 2}, leading(1, false))
 	change := topicsAt(5)
 	change.ConfirmedOffsets = &storagev1.NotedVersion{Epoch: 2, Counter: 9}
-	if !n.commitNow(2, change) || !n.commitNow(2, topicsAt(4)) || n.commitNow(1, topicsAt(6)) {
+	if !n.commitConfirmed(2, change) || !n.commitConfirmed(2, topicsAt(4)) || n.commitConfirmed(1, topicsAt(6)) {
 		t.Fatal("only the master of the note's epoch, or a later one, may raise it")
 	}
 	// The first probe was under way during the change. The last two find no leader.
@@ -135,10 +135,10 @@ func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
 			t.Errorf("after probe %d the note is %v", i, n.committed)
 		}
 	}
-	if !n.blocksLeading() {
+	if !n.isTooStaleToLead() {
 		t.Error("a node without the confirmed offsets would lead")
 	}
-	if n.commit(3, nil, false); n.blocksLeading() {
+	if n.commit(3, nil, false); n.isTooStaleToLead() {
 		t.Error("force has not given the offsets up")
 	}
 }

@@ -24,13 +24,13 @@ const (
 // reasonExists is the reason with which the configsync refuses to create a topic that it has.
 const reasonExists = "ENTRY_EXISTS"
 
-// creations has the topics that are being created. All puts to such a topic wait for the same creation.
-type creations struct {
+// topicCreations has the topics that are being created. All puts to such a topic wait for the same creation.
+type topicCreations struct {
 	mu      sync.Mutex // guards running
-	running map[string]*creation
+	running map[string]*topicCreation
 }
 
-type creation struct {
+type topicCreation struct {
 	done chan struct{}
 	// These are set when done is closed. abandoned says that the caller which began the creation has left early.
 	err       error
@@ -38,7 +38,7 @@ type creation struct {
 }
 
 // joinOrBegin returns the creation of the topic; mine says that the caller has begun it and is to end it.
-func (cs *creations) joinOrBegin(topic string, limit int) (c *creation, mine bool, err error) {
+func (cs *topicCreations) joinOrBegin(topic string, limit int) (c *topicCreation, mine bool, err error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if c = cs.running[topic]; c != nil {
@@ -47,12 +47,12 @@ func (cs *creations) joinOrBegin(topic string, limit int) (c *creation, mine boo
 	if len(cs.running) >= limit {
 		return nil, false, ErrTooManyCreations.With("topic", topic).With("limit", limit)
 	}
-	c = &creation{done: make(chan struct{})}
+	c = &topicCreation{done: make(chan struct{})}
 	cs.running[topic] = c
 	return c, true, nil
 }
 
-func (cs *creations) end(topic string, c *creation, err error, abandoned bool) {
+func (cs *topicCreations) end(topic string, c *topicCreation, err error, abandoned bool) {
 	cs.mu.Lock()
 	delete(cs.running, topic)
 	cs.mu.Unlock()
@@ -60,9 +60,9 @@ func (cs *creations) end(topic string, c *creation, err error, abandoned bool) {
 	close(c.done)
 }
 
-// create has config sync create a topic, and waits until the view has seen that. Without wait, it returns at once if
+// createTopic has config sync create a topic, and waits until the view has seen that. Without wait, it returns at once if
 // the topic is already being created.
-func (v *View) create(ctx context.Context, topic string, wait bool) error {
+func (v *View) createTopic(ctx context.Context, topic string, wait bool) error {
 	if err := v.opts.CheckWritable(); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 		return err
 	}
 	for { // repeats when the caller that began the creation goes away
-		c, mine, err := v.creations.joinOrBegin(topic, maxCreations+len(v.earlyCreationSlots))
+		c, mine, err := v.creations.joinOrBegin(topic, maxCreations+len(v.createAheadSlots))
 		if err != nil || !mine && !wait {
 			return err
 		}
@@ -151,9 +151,9 @@ func (v *View) Prepare(topic string) func(context.Context) {
 	}
 	return func(ctx context.Context) {
 		select {
-		case v.earlyCreationSlots <- struct{}{}:
-			_ = v.create(ctx, topic, false) // the caller that puts gets the error
-			<-v.earlyCreationSlots
+		case v.createAheadSlots <- struct{}{}:
+			_ = v.createTopic(ctx, topic, false) // the caller that puts gets the error
+			<-v.createAheadSlots
 		case <-ctx.Done():
 		}
 	}

@@ -17,7 +17,7 @@
 //	                    waits until the view has it (AutoCreate), or is refused with ErrNotFound unless the configsync has just
 //	                    got it; a get is not judged, as what was
 //	                    put before a topic was deleted stays readable
-//	no table yet        config/topics.json in the storage's folder counts (SavedTopics): queues of puts, and permissions. Every other legal
+//	no table yet        config/topics.json in the storage's folder counts (FileTopics): queues of puts, and permissions. Every other legal
 //	                    topic has the default queue count, and everybody may write and read: a storage starts and works without
 //	                    its configsync. The first put says so in the log. Messages that came into queues beyond those
 //	                    that the table then has stay, and are read when the topic gets more read queues.

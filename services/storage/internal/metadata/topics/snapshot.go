@@ -29,8 +29,8 @@ type topicConfig struct {
 	graceEnd                      int64 // in Unix ms
 }
 
-// usableQueues returns how many queues are both written and read, at least 1.
-func (c topicConfig) usableQueues() int32 { return max(min(c.readQueues, c.writeQueues), 1) }
+// readWriteQueueCount returns how many queues are both written and read, at least 1.
+func (c topicConfig) readWriteQueueCount() int32 { return max(min(c.readQueues, c.writeQueues), 1) }
 
 var seed = maphash.MakeSeed()
 

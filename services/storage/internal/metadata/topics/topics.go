@@ -29,7 +29,7 @@ type Options struct {
 	ConfigSyncAddress   string // is config sync's address; without one, the view is static
 	DefaultQueues       int    // is the queue count of a new topic, and of every topic while there is no table
 	AutoCreate          bool   // a put to an unknown topic creates it
-	SavedTopics         map[string]SavedTopic
+	FileTopics          map[string]FileTopic
 	// CheckWritable returns nil on the writable master; else why this node creates nothing.
 	CheckWritable func() error
 	// Dial connects to a configsync; the View closes it.
@@ -41,9 +41,9 @@ type Options struct {
 	Meter             metric.Meter
 }
 
-// SavedTopic is what config/topics.json in the storage's folder says of a topic. It counts while there is no table, so
+// FileTopic is what config/topics.json in the storage's folder says of a topic. It counts while there is no table, so
 // that puts go to queues that RocketMQ reads.
-type SavedTopic struct {
+type FileTopic struct {
 	ReadQueues, WriteQueues, Perm int32
 	GraceQueues                   int32
 	GraceEnd                      int64 // ms
@@ -60,17 +60,17 @@ const (
 
 // View answers what the topic table says. It is safe for concurrent use; Run is called once.
 type View struct {
-	opts              Options
-	metrics           *metrics
-	table             atomic.Pointer[snapshot] // is nil until the first table has arrived
-	savedDedupWindows *dedup.Windows           // the windows in Options.SavedTopics
+	opts             Options
+	metrics          *metrics
+	table            atomic.Pointer[snapshot] // is nil until the first table has arrived
+	fileDedupWindows *dedup.Windows           // the windows in Options.FileTopics
 	// snapshotCount grows with each snapshot.
-	snapshotCount *watermark.Mark
-	warnNoTable   sync.Once // logs that there is no table yet
+	snapshotCount   *watermark.Mark
+	warnNoTableOnce sync.Once // logs that there is no table yet
 
-	failureLog         loglevel.FailureTracker
-	creations          creations
-	earlyCreationSlots chan struct{} // has an element for each creation that Prepare began
+	failureLog       loglevel.FailureTracker
+	creations        topicCreations
+	createAheadSlots chan struct{} // has an element for each creation that Prepare began
 
 	conns grpcx.Conns
 	mu    sync.Mutex // guards st
@@ -90,11 +90,11 @@ type State struct {
 }
 
 // NewStatic returns the view in which every topic has that many queues, save for those that were saved.
-func NewStatic(queues int, saved map[string]SavedTopic) *View {
-	return &View{opts: Options{DefaultQueues: queues, SavedTopics: saved}, savedDedupWindows: dedupWindowsOf(saved, false)}
+func NewStatic(queues int, saved map[string]FileTopic) *View {
+	return &View{opts: Options{DefaultQueues: queues, FileTopics: saved}, fileDedupWindows: dedupWindowsOf(saved, false)}
 }
 
-func dedupWindowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
+func dedupWindowsOf(saved map[string]FileTopic, provisional bool) *dedup.Windows {
 	w := &dedup.Windows{
 		ByTopic: map[string]time.Duration{}, EnabledAt: map[string]int64{}, TopicTableUnknown: provisional,
 	}
@@ -111,7 +111,7 @@ func (v *View) DedupWindows() *dedup.Windows {
 	if s := v.table.Load(); s != nil {
 		return s.dedupWindows
 	}
-	return v.savedDedupWindows
+	return v.fileDedupWindows
 }
 
 // New makes a view of the table at o.ConfigSyncAddress. Run follows it.
@@ -122,8 +122,8 @@ func New(o Options) (*View, error) {
 	o.Log = o.Log.With("component", "topics")
 	v := &View{
 		opts: o, snapshotCount: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial},
-		savedDedupWindows: dedupWindowsOf(o.SavedTopics, o.ConfigSyncAddress != ""),
-		creations:         creations{running: map[string]*creation{}}, earlyCreationSlots: make(chan struct{}, maxAhead),
+		fileDedupWindows: dedupWindowsOf(o.FileTopics, o.ConfigSyncAddress != ""),
+		creations:        topicCreations{running: map[string]*topicCreation{}}, createAheadSlots: make(chan struct{}, maxAhead),
 		state: State{ConfigSyncAddress: o.ConfigSyncAddress, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
 	}
 	var err error
@@ -135,7 +135,7 @@ func New(o Options) (*View, error) {
 // table is created where that is allowed, which waits, CreateTimeout at most. Errors: ErrNoPermission, ErrNoQueues, ErrNotFound,
 // ErrNotCreated, ErrTooManyCreations, CheckWritable's error, ctx's, or an errdefs.Invalid of field topic.
 func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
-	if v.opts.SavedTopics[topic].IsBatchCQ {
+	if v.opts.FileTopics[topic].IsBatchCQ {
 		return 0, v.countRefusal(ErrBatch.With("topic", topic))
 	}
 	s := v.table.Load()
@@ -144,25 +144,25 @@ func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	}
 	c, ok := s.get(topic)
 	if !ok {
-		if err := v.create(ctx, topic, true); err != nil {
+		if err := v.createTopic(ctx, topic, true); err != nil {
 			return 0, v.countRefusal(err)
 		}
 		if c, ok = v.table.Load().get(topic); !ok { // it was deleted again
 			return 0, v.countRefusal(ErrNotFound.With("topic", topic))
 		}
 	}
-	return v.writeQueues(topic, c)
+	return v.checkedWriteQueues(topic, c)
 }
 
-func (v *View) writeQueues(topic string, c topicConfig) (int, error) {
+func (v *View) checkedWriteQueues(topic string, c topicConfig) (int, error) {
 	switch {
 	case c.perm&chunk.PermWrite == 0:
 		return 0, v.countRefusal(ErrNoPermission.WithMsg("the topic takes no sends").
 			With("topic", topic).With("perm", c.perm).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.configSyncNeededHint()))
 	case c.writeQueues < 1:
 		return 0, v.countRefusal(ErrNoQueues.With("topic", topic).With("queues", c.writeQueues).
-			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.remedySuffix()))
+			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.configSyncNeededHint()))
 	}
 	return int(c.writeQueues), nil
 }
@@ -174,15 +174,15 @@ func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
 	if s := v.table.Load(); s != nil {
 		c, _ = s.get(topic)
 	} else {
-		t := v.opts.SavedTopics[topic]
+		t := v.opts.FileTopics[topic]
 		c = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 	}
 	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd ||
-		v.opts.SavedTopics[topic].IsBatchCQ {
+		v.opts.FileTopics[topic].IsBatchCQ {
 		return 0, false
 	}
 	if queueID >= c.readQueues {
-		queueID %= c.usableQueues()
+		queueID %= c.readWriteQueueCount()
 	}
 	return queueID, true
 }
@@ -193,7 +193,7 @@ func (v *View) ReadQueues(topic string) int32 {
 		c, _ := s.get(topic)
 		return c.readQueues
 	}
-	return v.opts.SavedTopics[topic].ReadQueues
+	return v.opts.FileTopics[topic].ReadQueues
 }
 
 // IsDeleted reports whether a topic that has had messages is deleted: the table lacks it, and it is none of the topics
@@ -213,16 +213,16 @@ func (v *View) IsDeleted(topic string) (deleted, known bool) {
 func (v *View) ReadableQueue(topic string, queueID int32) int32 {
 	if s := v.table.Load(); s != nil {
 		c, _ := s.get(topic)
-		return queueID % c.usableQueues()
+		return queueID % c.readWriteQueueCount()
 	}
-	if t, ok := v.opts.SavedTopics[topic]; ok {
-		return queueID % topicConfig{readQueues: t.ReadQueues, writeQueues: t.WriteQueues}.usableQueues()
+	if t, ok := v.opts.FileTopics[topic]; ok {
+		return queueID % topicConfig{readQueues: t.ReadQueues, writeQueues: t.WriteQueues}.readWriteQueueCount()
 	}
 	return queueID
 }
 
-// remedySuffix adds to a remedy that it needs a config sync service, if the storage has none.
-func (v *View) remedySuffix() string {
+// configSyncNeededHint adds to a remedy that it needs a config sync service, if the storage has none.
+func (v *View) configSyncNeededHint() string {
 	if v.opts.ConfigSyncAddress != "" {
 		return ""
 	}
@@ -237,8 +237,8 @@ func (v *View) CheckRead(topic string, queueID int32) error {
 	if s := v.table.Load(); s != nil {
 		c, ok = s.get(topic)
 	} else {
-		var t SavedTopic
-		t, ok = v.opts.SavedTopics[topic]
+		var t FileTopic
+		t, ok = v.opts.FileTopics[topic]
 		c = topicConfig{readQueues: math.MaxInt32, perm: t.Perm} // earlier puts went to any queue: all may be read
 	}
 	switch {
@@ -246,7 +246,7 @@ func (v *View) CheckRead(topic string, queueID int32) error {
 		return nil
 	case c.perm&chunk.PermRead == 0:
 		return v.countRefusal(ErrNoPermission.WithMsg("the topic may not be read").With("topic", topic).With("perm", c.perm).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.configSyncNeededHint()))
 	case queueID >= c.readQueues:
 		return v.countRefusal(errdefs.Invalid("queue_id", "%d is not a read queue of topic %s, which has %d",
 			queueID, topic, c.readQueues).
@@ -260,15 +260,15 @@ func (v *View) writeQueuesWithoutTable(topic string) (int, error) {
 	if topic == "" {
 		return 0, errdefs.Invalid("topic", "is empty")
 	}
-	if t, ok := v.opts.SavedTopics[topic]; ok {
-		return v.writeQueues(topic, topicConfig{writeQueues: t.WriteQueues, perm: t.Perm})
+	if t, ok := v.opts.FileTopics[topic]; ok {
+		return v.checkedWriteQueues(topic, topicConfig{writeQueues: t.WriteQueues, perm: t.Perm})
 	}
 	if v.opts.DefaultQueues < 1 {
 		return 0, ErrNoQueues.With("topic", topic).With("queues", v.opts.DefaultQueues).
 			WithRemedy("set defaultTopicQueueNums to 1 or more")
 	}
 	if v.opts.ConfigSyncAddress != "" {
-		v.warnNoTable.Do(func() {
+		v.warnNoTableOnce.Do(func() {
 			v.opts.Log.Warn("the topic table is not known yet: every topic has the default number of queues until the configsync answers",
 				slog.String("configsync", v.opts.ConfigSyncAddress), slog.Int("queues", v.opts.DefaultQueues))
 		})

@@ -33,7 +33,7 @@ func TestStaticViewWithoutQueues(t *testing.T) {
 
 // Topics that a broker has left in the folder keep their numbers of queues and their permissions, and what was put beyond them can be read.
 func TestStaticViewOfSavedTopics(t *testing.T) {
-	v := topics.NewStatic(8, map[string]topics.SavedTopic{
+	v := topics.NewStatic(8, map[string]topics.FileTopic{
 		"Four": {WriteQueues: 4, Perm: 6}, "ReadOnly": {WriteQueues: 4, Perm: 4}, "WriteOnly": {WriteQueues: 4, Perm: 2}, "Batch": {WriteQueues: 4, Perm: 6, IsBatchCQ: true},
 	})
 	for topic, tc := range map[string]struct {
@@ -55,7 +55,7 @@ func TestStaticViewOfSavedTopics(t *testing.T) {
 func TestTheQueuesOfAnOldRouteHoldUntilTheGraceEnds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		end := time.Now().Add(time.Minute)
-		v := topics.NewStatic(8, map[string]topics.SavedTopic{
+		v := topics.NewStatic(8, map[string]topics.FileTopic{
 			"T": {ReadQueues: 6, WriteQueues: 4, Perm: 6, GraceQueues: 8, GraceEnd: end.UnixMilli()},
 		})
 		for asked, want := range map[int32]int32{5: 5, 7: 3, 8: -1} { // queue 7 is no longer read

@@ -53,15 +53,15 @@ func ChooseSources(members []*Member) (SourceChoice, error) {
 			return c, err
 		}
 		if m.CommittedIndex > c.LogSource.LastEntry.Index {
-			return c, m.endsEarlyError(
+			return c, m.logEndsEarlyError(
 				fmt.Sprintf("it has committed entry %d, which no named folder has", m.CommittedIndex))
 		}
 	}
 	return c, nil
 }
 
-// endsEarlyError returns the error for a log that ends before something that was committed.
-func (m *Member) endsEarlyError(proof string) *errdefs.Error {
+// logEndsEarlyError returns the error for a log that ends before something that was committed.
+func (m *Member) logEndsEarlyError(proof string) *errdefs.Error {
 	return ErrDamaged.WithMsg("the log of %s ends after entry %d (%s), but %s", m.Root, m.LastEntry.Index,
 		cmp.Or(m.tailDefect, "zeros follow"), proof).With("offset", m.EndOffset)
 }

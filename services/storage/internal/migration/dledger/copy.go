@@ -17,7 +17,7 @@ import (
 // copier writes the new log.
 type copier struct {
 	*Plan
-	in          *scanner
+	scanner     *scanner
 	out         *bufio.Writer
 	onProgress  func(offset int64)
 	offsetShift int64 // the distance from the start of an old file to the start of its new one
@@ -39,7 +39,7 @@ func (c *copier) copyLog(ctx context.Context) error {
 		if err := c.copyFile(ctx, f, i == len(c.logSource.logFiles)-1); err != nil {
 			return errors.Join(err, out.Close(), syncing.Wait())
 		}
-		syncing.Go(func() error { return out.finish(f.size) })
+		syncing.Go(func() error { return out.resizeSyncAndClose(f.size) })
 	}
 	return syncing.Wait()
 }
@@ -47,7 +47,7 @@ func (c *copier) copyLog(ctx context.Context) error {
 func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
 	c.newLogEnd = f.start + c.offsetShift
 	shown := f.start
-	closed, err := c.in.scan(f, func(rec []byte, v *record.View, at int64) error {
+	closed, err := c.scanner.scan(f, func(rec []byte, v *record.View, at int64) error {
 		if err := c.copyRecord(rec, v, at); err != nil || at-shown < chunkSize {
 			return err
 		}
@@ -58,9 +58,9 @@ func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
 	switch {
 	case err != nil:
 		return err
-	case last && c.in.offset != c.logSource.EndOffset, !last && !closed:
-		return ErrDamaged.WithMsg("%s is damaged after entry %d: %s", f.path, c.in.lastEntry.Index,
-			cmp.Or(c.in.defect, "zeros follow")).With("offset", c.in.offset)
+	case last && c.scanner.offset != c.logSource.EndOffset, !last && !closed:
+		return ErrDamaged.WithMsg("%s is damaged after entry %d: %s", f.path, c.scanner.lastEntry.Index,
+			cmp.Or(c.scanner.defect, "zeros follow")).With("offset", c.scanner.offset)
 	case !last:
 		_, _ = c.out.Write(record.AppendBlank(nil, int32(f.end()+c.offsetShift-c.newLogEnd))) // Flush has the error
 	}

@@ -28,7 +28,7 @@ type Plan struct {
 	logSource, tableSource *Member
 	tablesFromLeader       bool // the tables are a leader's
 	targetDir              string
-	queues                 *queues
+	queues                 *queueChecker
 }
 
 // Report says what an import has copied.
@@ -98,7 +98,7 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	mark := filepath.Join(p.targetDir, shape.ImportingFile)
-	c := &copier{Plan: p, in: newScanner(fsys), out: bufio.NewWriterSize(nil, chunkSize), onProgress: progress}
+	c := &copier{Plan: p, scanner: newScanner(fsys), out: bufio.NewWriterSize(nil, chunkSize), onProgress: progress}
 	c.offsetShift = p.logSource.logFiles[len(p.logSource.logFiles)-1].end() - p.logSource.FirstOffset
 	for _, step := range []func() error{
 		func() error { return p.resetTargetDir(mark) },
@@ -136,7 +136,7 @@ func (p *Plan) resetTargetDir(mark string) error {
 	if err != nil {
 		return err
 	}
-	err = out.finish(0)
+	err = out.resizeSyncAndClose(0)
 	for _, info := range left {
 		err = errors.Join(err, p.logSource.fsys.RemoveAll(filepath.Join(p.targetDir, info.Name)))
 	}
@@ -182,7 +182,7 @@ func createFile(fsys vfs.FS, name string) (f outputFile, err error) {
 	return f, err
 }
 
-// finish gives the file its length, makes it durable, and closes it.
-func (f outputFile) finish(size int64) error {
+// resizeSyncAndClose gives the file its length, makes it durable, and closes it.
+func (f outputFile) resizeSyncAndClose(size int64) error {
 	return errors.Join(f.Truncate(size), f.Sync(), f.Close(), f.fsys.SyncDir(f.dir))
 }

@@ -55,7 +55,7 @@ func Open(fsys vfs.FS, root string) (m *Member, err error) {
 	if _, err := fsys.Stat(root); err != nil {
 		return nil, ErrNoLog.WithMsg("there is no folder %s", root).WithRemedy("correct its name")
 	}
-	for _, step := range []func() error{m.findFiles, m.findEnd, m.readTables} {
+	for _, step := range []func() error{m.findLogFiles, m.findLogEnd, m.readTables} {
 		if err := step(); err != nil {
 			return nil, errors.Join(fmt.Errorf("%s: %w", root, err), m.Close())
 		}
@@ -86,8 +86,8 @@ func listDir(fsys vfs.FS, dir string) ([]vfs.Info, error) {
 
 var committedLine = regexp.MustCompile(`(?m)^committedIndex=(\d+)\s*$`)
 
-// findFiles lists the files of the log. It may begin in commitlog/, with plain records.
-func (m *Member) findFiles() error {
+// findLogFiles lists the files of the log. It may begin in commitlog/, with plain records.
+func (m *Member) findLogFiles() error {
 	nodes, err := listDir(m.fsys, m.Root)
 	nodes = slices.DeleteFunc(nodes, func(i vfs.Info) bool { return !i.Dir || !strings.HasPrefix(i.Name, "dledger-") })
 	switch {
@@ -107,7 +107,7 @@ func (m *Member) findFiles() error {
 		m.CommittedIndex, _ = strconv.ParseInt(string(line[1]), 10, 64) // an overflow gives the maximum, and is refused
 	}
 	for _, dir := range []string{filepath.Join(m.Root, logDir), filepath.Join(node, "data")} {
-		if err := m.addFiles(dir); err != nil {
+		if err := m.addLogFiles(dir); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (m *Member) findFiles() error {
 	return nil
 }
 
-func (m *Member) addFiles(dir string) error {
+func (m *Member) addLogFiles(dir string) error {
 	infos, err := listDir(m.fsys, dir)
 	empty := "" // a file that was made ahead, if none with content follows
 	for _, info := range infos {
@@ -151,8 +151,8 @@ func (m *Member) addFiles(dir string) error {
 	return err
 }
 
-// findEnd reads the last file that has a valid entry, and ignores the files after it.
-func (m *Member) findEnd() error {
+// findLogEnd reads the last file that has a valid entry, and ignores the files after it.
+func (m *Member) findLogEnd() error {
 	s, ignore := newScanner(m.fsys), func([]byte, *record.View, int64) error { return nil }
 	for ; len(m.logFiles) > 0; m.logFiles = m.logFiles[:len(m.logFiles)-1] {
 		f := m.logFiles[len(m.logFiles)-1]

@@ -22,13 +22,13 @@ import (
 
 // queueDigest is the count of a queue's messages, and a hash of their queue offsets and log offsets.
 type queueDigest struct {
-	count int64
-	sum   uint64
+	count   int64
+	hashSum uint64
 }
 
 func (t *queueDigest) add(seed maphash.Seed, queueOffset, offset int64, size int32) {
 	t.count++
-	t.sum += maphash.Comparable(seed, [3]int64{queueOffset, offset, int64(size)})
+	t.hashSum += maphash.Comparable(seed, [3]int64{queueOffset, offset, int64(size)})
 }
 
 // queue is a queue of the member, and what the log has of it.
@@ -39,13 +39,13 @@ type queue struct {
 	minOffset, firstLogOffset int64              // the queue offset and the log offset of its first message in the log
 
 	unitDigest, recordDigest queueDigest
-	maxOffsetInLog           int64 // the queue offset after its last record; 0: the log has none
+	recordsMaxOffset         int64 // the queue offset after its last record; 0: the log has none
 }
 
 func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.Itoa(int(q.QueueID))) }
 
-// queues compares the queues of a member with its log. Memory grows with their number only.
-type queues struct {
+// queueChecker compares the queues of a member with its log. Memory grows with their number only.
+type queueChecker struct {
 	all          []*queue
 	byTopic      map[string]map[int32]*queue
 	hashSeed     maphash.Seed
@@ -56,7 +56,7 @@ type queues struct {
 }
 
 // readQueues reads all units. It fails where one is after the end of the log: DLedger queues only what is committed.
-func (m *Member) readQueues(ctx context.Context) (*queues, error) {
+func (m *Member) readQueues(ctx context.Context) (*queueChecker, error) {
 	dir := filepath.Join(m.Root, queuesDir)
 	if _, err := m.fsys.Stat(filepath.Join(dir, "CURRENT")); err == nil {
 		return nil, shape.ErrQueuesInRocksDB.With("folder", m.Root).
@@ -67,7 +67,7 @@ func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 	if err != nil {
 		return nil, err
 	}
-	qs := &queues{
+	qs := &queueChecker{
 		byTopic: map[string]map[int32]*queue{}, hashSeed: maphash.MakeSeed(),
 		supersededRecordCounts: map[string]int64{}, unqueuedRecordCounts: map[string]int64{},
 	}
@@ -87,7 +87,7 @@ func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 	return qs, nil
 }
 
-func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.FileInfo) error {
+func (m *Member) readUnits(in *bufio.Reader, qs *queueChecker, q *queue, f queuefile.FileInfo) error {
 	file, err := m.fsys.OpenFile(filepath.Join(m.Root, q.dir(), mappedfile.Name(f.Start)), os.O_RDONLY, 0)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 			return nil
 		case u.Blank(), u.LogOffset < m.FirstOffset:
 		case u.End() > m.EndOffset:
-			return m.endsEarlyError(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.LogOffset))
+			return m.logEndsEarlyError(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.LogOffset))
 		default:
 			if q.unitDigest.count == 0 {
 				q.minOffset, q.firstLogOffset = n, u.LogOffset
@@ -119,7 +119,7 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 
 // addRecord counts a record of the old log for its queues. It reports whether a later record has its place in the
 // queue, as after a topic was deleted and made again.
-func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
+func (qs *queueChecker) addRecord(v *record.View, at int64) (replaced bool) {
 	own := qs.byTopic[string(v.Topic)][v.QueueID]
 	switch {
 	case !record.Queued(v.SysFlag):
@@ -134,7 +134,7 @@ func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 		if q == nil {
 			return
 		}
-		q.maxOffsetInLog = queueOffset + 1
+		q.recordsMaxOffset = queueOffset + 1
 		if q.unitDigest.count > 0 && at >= q.firstLogOffset &&
 			queueOffset < q.maxOffset { // later ones may be uncommitted
 			q.recordDigest.add(qs.hashSeed, queueOffset, at, v.Size)
@@ -150,7 +150,7 @@ func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 }
 
 // warnings says where queues and log differ, and which consumer offsets are after the end of a queue.
-func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
+func (qs *queueChecker) warnings(consumed map[string]map[int64]int64) (all []string) {
 	if len(qs.all) == 0 {
 		all = append(all, "there are no queues in consumequeue/: those whose messages have all expired begin at 0 again")
 	}
@@ -170,9 +170,9 @@ func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 	for name, offsets := range consumed {
 		topic, group, _ := strings.Cut(name, "@")
 		for id, offset := range offsets {
-			if q := qs.byTopic[topic][int32(id)]; q != nil && offset > max(q.maxOffset, q.maxOffsetInLog) {
+			if q := qs.byTopic[topic][int32(id)]; q != nil && offset > max(q.maxOffset, q.recordsMaxOffset) {
 				all = append(all, fmt.Sprintf("group %s has read %s up to %d, and it ends at %d: this member may have lagged; "+
-					"name the folders of the others too", group, q.dir(), offset, max(q.maxOffset, q.maxOffsetInLog)))
+					"name the folders of the others too", group, q.dir(), offset, max(q.maxOffset, q.recordsMaxOffset)))
 			}
 		}
 	}
@@ -180,7 +180,7 @@ func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 }
 
 // staleOffsetWarnings names the offsets of a follower that may count the messages of a deleted topic.
-func (qs *queues) staleOffsetWarnings(consumed map[string]map[int64]int64) (all []string) {
+func (qs *queueChecker) staleOffsetWarnings(consumed map[string]map[int64]int64) (all []string) {
 	for name := range consumed {
 		if topic, group, _ := strings.Cut(name, "@"); qs.supersededRecordCounts[topic] > 0 {
 			all = append(all, fmt.Sprintf("group %s may skip messages of %s: the tables are not known to be the leader's, and "+
@@ -191,10 +191,10 @@ func (qs *queues) staleOffsetWarnings(consumed map[string]map[int64]int64) (all 
 }
 
 // copyExpiredQueues copies the last file of each queue without a message in the log. Its units are before the new log.
-func (qs *queues) copyExpiredQueues(fsys vfs.FS, from, to string) error {
+func (qs *queueChecker) copyExpiredQueues(fsys vfs.FS, from, to string) error {
 	return queuefile.ForEachParallel(len(qs.all), func(i int) error {
 		q := qs.all[i]
-		if q.maxOffsetInLog > 0 || q.maxOffset == 0 {
+		if q.recordsMaxOffset > 0 || q.maxOffset == 0 {
 			return nil
 		}
 		name := filepath.Join(q.dir(), mappedfile.Name(q.lastFile.Start))
@@ -208,6 +208,6 @@ func (qs *queues) copyExpiredQueues(fsys vfs.FS, from, to string) error {
 			return err
 		}
 		_, err = out.WriteAt(units, 0)
-		return errors.Join(err, out.finish(q.lastFile.Size))
+		return errors.Join(err, out.resizeSyncAndClose(q.lastFile.Size))
 	})
 }

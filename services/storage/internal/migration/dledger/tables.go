@@ -12,8 +12,8 @@ import (
 
 // vote is the last vote that a member has cast, from its file currterm.
 type vote struct {
-	term   int64
-	leader string
+	term     int64
+	votedFor string
 }
 
 var (
@@ -27,7 +27,7 @@ func parseVote(text []byte) (v vote) {
 		v.term, _ = strconv.ParseInt(string(line[1]), 10, 64) // 18 digits fit
 	}
 	if line := leaderLine.FindSubmatch(text); line != nil {
-		v.leader = string(line[1])
+		v.votedFor = string(line[1])
 	}
 	return v
 }
@@ -36,13 +36,13 @@ func parseVote(text []byte) (v vote) {
 func (m *Member) wasLeader(members []*Member) bool {
 	votes := map[string]int{}
 	for _, other := range members {
-		if other.vote.term == m.vote.term && other.vote.leader != "" {
-			votes[other.vote.leader]++
+		if other.vote.term == m.vote.term && other.vote.votedFor != "" {
+			votes[other.vote.votedFor]++
 		}
 	}
 	own := votes[m.id]
 	delete(votes, m.id)
-	return m.vote.leader == m.id && m.vote.term >= m.LastEntry.Term &&
+	return m.vote.votedFor == m.id && m.vote.term >= m.LastEntry.Term &&
 		!slices.ContainsFunc(slices.Collect(maps.Values(votes)), func(n int) bool { return n >= own })
 }
 

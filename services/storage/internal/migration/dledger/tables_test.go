@@ -23,7 +23,7 @@ func saveMember(t *testing.T, fsys vfs.FS, id string, v vote, offsets string) {
 		testkit.Must(t, fsys.Rename("/"+id+"/dledger-n0", node))
 	}
 	testkit.Must(t, durable.WriteFile(fsys, node+"/currterm",
-		fmt.Appendf(nil, "voteLeader=%s\ncurrTerm=%d\n", v.leader, v.term)))
+		fmt.Appendf(nil, "voteLeader=%s\ncurrTerm=%d\n", v.votedFor, v.term)))
 }
 
 func TestTheTablesAreThoseOfTheLeader(t *testing.T) {
@@ -83,7 +83,7 @@ func TestOffsetsOfABrokerWithLightQueuesAreImported(t *testing.T) {
 func FuzzParseVote(f *testing.F) {
 	f.Add([]byte("voteLeader=n2\ncurrTerm=1\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if v := parseVote(text); v.term < 0 || !strings.Contains(string(text), v.leader) {
+		if v := parseVote(text); v.term < 0 || !strings.Contains(string(text), v.votedFor) {
 			t.Errorf("%+v", v)
 		}
 	})

@@ -17,13 +17,13 @@ const maxBatch = 32
 
 // poppedMessage is one message of a batch. As JSON it is the body of its acknowledgement.
 type poppedMessage struct {
-	Offset     int64  `json:"ao"`
-	Broker     string `json:"bn,omitempty"`
-	Group      string `json:"c"`
-	PopTime    int64  `json:"pt"`
-	QueueID    int32  `json:"q"`
-	BatchStart int64  `json:"so"` // queue offset of the batch
-	Topic      string `json:"t"`
+	Offset           int64  `json:"ao"`
+	Broker           string `json:"bn,omitempty"`
+	Group            string `json:"c"`
+	PopTime          int64  `json:"pt"`
+	QueueID          int32  `json:"q"`
+	BatchStartOffset int64  `json:"so"` // queue offset of the batch
+	Topic            string `json:"t"`
 }
 
 // key leaves out the broker's name, which not every record of a batch has.
@@ -37,7 +37,7 @@ type reviveBody struct {
 	poppedMessage
 
 	Count           int     `json:"n"`
-	OffsetDiffs     []int64 `json:"d"`  // the offsets relative to BatchStart; empty if they are consecutive
+	OffsetDiffs     []int64 `json:"d"`  // the offsets relative to BatchStartOffset; empty if they are consecutive
 	AckedBits       int32   `json:"bm"` // a bit for each message
 	InvisibleMillis int64   `json:"it"`
 	Suspended       bool    `json:"sp"` // the attempt does not count
@@ -71,9 +71,9 @@ func (u unackedSet) applyReviveRecord(at int64, tag string, text []byte) {
 		}
 	case tagReceipt:
 		for i := range min(b.Count, maxBatch) {
-			b.Offset = b.BatchStart + int64(i)
+			b.Offset = b.BatchStartOffset + int64(i)
 			if i < len(b.OffsetDiffs) {
-				b.Offset = b.BatchStart + b.OffsetDiffs[i]
+				b.Offset = b.BatchStartOffset + b.OffsetDiffs[i]
 			}
 			if b.AckedBits>>i&1 == 0 {
 				u[b.key()] = unackedMessage{b.poppedMessage, at, b.PopTime + b.InvisibleMillis, b.Suspended}

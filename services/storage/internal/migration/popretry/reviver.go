@@ -45,10 +45,10 @@ type Reviver struct {
 	Log         *slog.Logger
 
 	// The following fields belong to the present epoch.
-	writer             store.Writer
-	firstUnacked       map[*queue.Queue]int64 // all messages before this offset are acknowledged
-	createdTopics      map[string]bool
-	confirmedLogOffset int64 // the log offset up to which the appends are confirmed
+	writer              store.Writer
+	firstUnackedOffsets map[*queue.Queue]int64 // all messages before this offset are acknowledged
+	createdTopics       map[string]bool
+	confirmedLogOffset  int64 // the log offset up to which the appends are confirmed
 }
 
 // Run makes a pass every second until ctx ends; less often where the queues are so many that listing them takes time.
@@ -59,14 +59,14 @@ func (r *Reviver) Run(ctx context.Context) error {
 			continue
 		}
 		if w != r.writer {
-			r.writer, r.firstUnacked, r.createdTopics, r.confirmedLogOffset = w,
+			r.writer, r.firstUnackedOffsets, r.createdTopics, r.confirmedLogOffset = w,
 				map[*queue.Queue]int64{}, map[string]bool{}, 0
 		}
 		began := time.Now()
 		all := r.Queues.List()
 		pause = min(max(time.Second, 200*time.Since(began)), 10*time.Second)
 		for _, q := range all {
-			if strings.HasPrefix(q.Topic(), rocketmq.RevivePrefix) && r.firstUnacked[q] < q.Max() {
+			if strings.HasPrefix(q.Topic(), rocketmq.RevivePrefix) && r.firstUnackedOffsets[q] < q.Max() {
 				err = cmp.Or(err, r.redeliverDue(ctx, q))
 			}
 		}
@@ -123,7 +123,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 			return err
 		}
 	}
-	r.firstUnacked[q] = next
+	r.firstUnackedOffsets[q] = next
 	if copied > 0 {
 		r.Log.InfoContext(ctx, "messages that RocketMQ has handed out by pop come again", "messages", copied)
 	}
@@ -136,7 +136,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 // startOffset returns the offset at which a pass begins.
 func (r *Reviver) startOffset(ctx context.Context, q *queue.Queue) (int64, error) {
 	first, err := q.MinFrom(r.FirstLogOffset())
-	if from, known := r.firstUnacked[q]; known || err != nil {
+	if from, known := r.firstUnackedOffsets[q]; known || err != nil {
 		return max(from, first), err
 	}
 	done, err := r.RevivedOffsets(ctx, q.Topic())

@@ -24,9 +24,9 @@ type Tracer struct {
 	syncFlush      bool
 	connectedSince func() time.Time
 
-	mu                         sync.Mutex
-	received, written, flushed timeline
-	lastTraced                 tracedRecord
+	mu                                   sync.Mutex
+	receiveTimes, writeTimes, flushTimes timeline
+	lastTraced                           tracedRecord
 }
 
 // tracedRecord is a record that has got spans.
@@ -46,20 +46,20 @@ func New(tracer trace.Tracer, node int64, syncFlush bool, connected func() time.
 func (t *Tracer) Received(from, to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if from != t.received.endOffset() { // The log was truncated, or this node has been master in between.
-		t.received.restart(from)
-		t.written.restart(from)
-		t.flushed.restart(from)
+	if from != t.receiveTimes.endOffset() { // The log was truncated, or this node has been master in between.
+		t.receiveTimes.restart(from)
+		t.writeTimes.restart(from)
+		t.flushTimes.restart(from)
 		t.lastTraced = tracedRecord{}
 	}
-	t.received.add(to, time.Now())
+	t.receiveTimes.add(to, time.Now())
 }
 
 // Written records that the log has been written up to an offset.
 func (t *Tracer) Written(to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.written.add(to, time.Now())
+	t.writeTimes.add(to, time.Now())
 }
 
 // Flushed records that the log is durable up to an offset.
@@ -67,7 +67,7 @@ func (t *Tracer) Flushed(to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.syncFlush {
-		t.flushed.add(min(to, t.received.endOffset()), time.Now())
+		t.flushTimes.add(min(to, t.receiveTimes.endOffset()), time.Now())
 	}
 }
 
@@ -82,7 +82,7 @@ func (t *Tracer) TraceRecord(offset int64, v *record.View) {
 	if !tracing.Recorded(ctx) {
 		return
 	}
-	at, ok := t.claimStageTimes(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
+	at, ok := t.takeUntracedStageTimes(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
 	if !ok {
 		return
 	}
@@ -119,22 +119,22 @@ type stageTimes struct {
 	prevAppendBegan, prevAppendEnded time.Time
 }
 
-// claimStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist.
+// takeUntracedStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist.
 // The messages of a batch that arrive together share their spans.
-func (t *Tracer) claimStageTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
+func (t *Tracer) takeUntracedStageTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	received, preceding := t.received.samplesAround(end)
+	received, preceding := t.receiveTimes.samplesAround(end)
 	if received.at.IsZero() || end <= t.lastTraced.endOffset ||
 		received.offset == t.lastTraced.appendEndOffset && parent == t.lastTraced.parentSpan {
 		return stageTimes{}, false
 	}
 	t.lastTraced = tracedRecord{endOffset: end, appendEndOffset: received.offset, parentSpan: parent}
-	confirming := &t.written
+	confirming := &t.writeTimes
 	if t.syncFlush {
-		confirming = &t.flushed
+		confirming = &t.flushTimes
 	}
-	written, _ := t.written.samplesAround(end)
+	written, _ := t.writeTimes.samplesAround(end)
 	confirmed, _ := confirming.samplesAround(end)
 	busy, _ := confirming.samplesAround(preceding.offset)
 	// The flusher and the dispatcher may overtake the goroutine that has written the record.

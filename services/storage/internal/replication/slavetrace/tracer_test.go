@@ -75,7 +75,7 @@ func TestWhichRecordsGetSpans(t *testing.T) {
 	}
 	check("a record whose times are forgotten", 1200, sampled, 0)
 	check("the last record", 500*keptSamples-100, sampled, 1)
-	if kept := len(tracer.received.samples); kept > 2*keptSamples {
+	if kept := len(tracer.receiveTimes.samples); kept > 2*keptSamples {
 		t.Errorf("%d points are kept", kept)
 	}
 }

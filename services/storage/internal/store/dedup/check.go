@@ -24,8 +24,8 @@ type PutCheck struct {
 	Put
 	// Duplicates has an element for each record after FindDuplicates, or none if no record is a duplicate.
 	Duplicates []Duplicate
-	// WithdrawnOffsets has the log offsets of first copies that were recalled or rolled back. It may be nil.
-	WithdrawnOffsets map[int64]bool
+	// CancelledCopyOffsets has the log offsets of first copies that were recalled or rolled back. It may be nil.
+	CancelledCopyOffsets map[int64]bool
 
 	firstTrySearchOffset int64 // log offset from which on a first try is searched
 	newRecordHashes      []uint64
@@ -35,7 +35,7 @@ type PutCheck struct {
 
 // Reset forgets the put.
 func (c *PutCheck) Reset() {
-	c.Put, c.Duplicates, c.WithdrawnOffsets, c.currentRecord = Put{}, nil, nil, record.View{}
+	c.Put, c.Duplicates, c.CancelledCopyOffsets, c.currentRecord = Put{}, nil, nil, record.View{}
 }
 
 // Put says how the records of a put are checked.
@@ -50,11 +50,11 @@ type Put struct {
 
 // Duplicate names the earlier copy of a record. The zero value is for a record that has to be stored.
 type Duplicate struct {
-	// First is the copy in the log. IsRetryOfSamePut says that another try of this very put has stored it.
-	First            *FirstCopy
+	// FirstCopy is the copy in the log. IsRetryOfSamePut says that another try of this very put has stored it.
+	FirstCopy        *FirstCopy
 	IsRetryOfSamePut bool
-	// FirstNumberInBatch is the number, from 1, of an equal earlier record in the same put.
-	FirstNumberInBatch int
+	// FirstCopyNumberInBatch is the number, from 1, of an equal earlier record in the same put.
+	FirstCopyNumberInBatch int
 }
 
 // FirstCopy describes the stored copy of a message, as the result of its put did.
@@ -86,7 +86,7 @@ func (f *Filter) NeedsLogScan(c *PutCheck) bool {
 // ScanLogFor does the reading for a put that may take long, and lets other puts pass meanwhile.
 func (f *Filter) ScanLogFor(ctx context.Context, c *PutCheck) error {
 	if c.FirstTryTime != 0 {
-		c.firstTrySearchOffset = f.putIDs.searchStart(c.FirstTryTime)
+		c.firstTrySearchOffset = f.putIDs.searchStartOffset(c.FirstTryTime)
 	}
 	for more := c.FirstTryTime != 0; more && ctx.Err() == nil; {
 		f.putIDs.mu.Lock()
@@ -98,7 +98,7 @@ func (f *Filter) ScanLogFor(ctx context.Context, c *PutCheck) error {
 		now := f.opts.Now()
 		w.mu.Lock()
 		w.applyWindows(f.currentWindows(), now)
-		more = w.coveredWindows[c.Topic] < c.Window && now.Before(w.putsWaitUntil) && w.readBackfill(now)
+		more = w.indexedWindows[c.Topic] < c.Window && now.Before(w.backfillWaitDeadline) && w.readBackfill(now)
 		w.mu.Unlock()
 	}
 	return ctx.Err()
@@ -126,7 +126,7 @@ func (f *Filter) FindDuplicates(c *PutCheck, records [][]byte) bool {
 func (f *Filter) findCopy(c *PutCheck, maxSize int, same func(*record.View) bool) (first *FirstCopy) {
 	slices.Sort(c.candidateOffsets)
 	for _, offset := range slices.Backward(slices.Compact(c.candidateOffsets)) {
-		if first != nil || c.WithdrawnOffsets[offset] {
+		if first != nil || c.CancelledCopyOffsets[offset] {
 			continue
 		}
 		f.putIDs.log.withRecord(offset, maxSize, func(v *record.View) {
@@ -166,7 +166,7 @@ func (f *Filter) findByPutID(c *PutCheck, records [][]byte) {
 		if first == nil {
 			continue
 		}
-		c.setDuplicate(i, len(records), Duplicate{First: first, IsRetryOfSamePut: true})
+		c.setDuplicate(i, len(records), Duplicate{FirstCopy: first, IsRetryOfSamePut: true})
 		if c.FirstTryTime != 0 {
 			f.putIDs.addRetried(id, first.Offset, now)
 		}
@@ -191,13 +191,13 @@ func (f *Filter) findInWindow(c *PutCheck, records [][]byte) {
 		hash := w.hashOf(originalTopic(v), v)
 		equal := earlier[hash]
 		if at := slices.IndexFunc(equal, func(j int) bool { return sameEncodedMessage(records[j], v) }); at >= 0 {
-			c.setDuplicate(i, len(records), Duplicate{FirstNumberInBatch: equal[at] + 1})
+			c.setDuplicate(i, len(records), Duplicate{FirstCopyNumberInBatch: equal[at] + 1})
 			continue
 		}
 		if earlier != nil && len(equal) < maxEqual {
 			earlier[hash] = append(equal, i)
 		}
-		if duplicate := f.duplicateInWindow(c, hash); duplicate.First != nil {
+		if duplicate := f.duplicateInWindow(c, hash); duplicate.FirstCopy != nil {
 			c.setDuplicate(i, len(records), duplicate)
 		} else {
 			c.newRecordHashes = append(c.newRecordHashes, hash)
@@ -218,7 +218,7 @@ func (f *Filter) duplicateInWindow(c *PutCheck, hash uint64) Duplicate {
 	first := f.findCopy(c, maxSize, func(first *record.View) bool {
 		return w.isInWindow(c.Topic, first, c.Now) && sameMessage(first, v)
 	})
-	return Duplicate{First: first}
+	return Duplicate{FirstCopy: first}
 }
 
 func sameEncodedMessage(rec []byte, v *record.View) bool {
@@ -226,8 +226,8 @@ func sameEncodedMessage(rec []byte, v *record.View) bool {
 	return record.Decode(rec, first) == nil && sameMessage(first, v)
 }
 
-// AddStored registers the appended records of a put, as they are in the log. The group is still locked.
-func (f *Filter) AddStored(c *PutCheck, stored [][]byte) {
+// IndexStored registers the appended records of a put, as they are in the log. The group is still locked.
+func (f *Filter) IndexStored(c *PutCheck, stored [][]byte) {
 	w, v, now := &f.windowIndex, &c.currentRecord, c.Now.Unix()
 	for i, rec := range stored {
 		if c.FirstTryTime == 0 && c.Window == 0 || record.Decode(rec, v) != nil {
@@ -239,7 +239,7 @@ func (f *Filter) AddStored(c *PutCheck, stored [][]byte) {
 		// If the record is the next one that the window lacks, adding it here spares the next put a read of the log.
 		if len(c.newRecordHashes) == len(stored) && v.PhysicalOffset == w.scannedTo {
 			w.add(c.newRecordHashes[i], v, w.windows.ByTopic[c.Topic], now)
-			w.scannedTo, w.lastRecord = w.scannedTo+int64(v.Size), identityOf(v)
+			w.scannedTo, w.lastRecord = w.scannedTo+int64(v.Size), fingerprintOf(v)
 		}
 	}
 }

@@ -14,44 +14,44 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
 
-// commitsMemory bounds the bytes of CommittedHalves. That is room for 1.2 million half messages, more than the index of
+// commitsMemory bounds the bytes of CommittedHalfIndex. That is room for 1.2 million half messages, more than the index of
 // waiting messages remembers.
 const commitsMemory = 32 << 20
 
 // isHalf reports whether a record is a half message. No window has those: their duplicates are dropped at the commit.
 func isHalf(v *record.View) bool { return string(v.Topic) == rocketmq.TopicTransactionHalf }
 
-// CommittedHalves looks up delivered half messages by their identity. An entry does not expire, because a transaction
+// CommittedHalfIndex looks up delivered half messages by their identity. An entry does not expire, because a transaction
 // may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must not be
 // called concurrently.
-type CommittedHalves struct {
+type CommittedHalfIndex struct {
 	table  *table
 	seed   uint64
 	keyBuf []byte
 }
 
-// NewCommittedHalves returns an empty set. Clear gives its memory back.
-func NewCommittedHalves() *CommittedHalves {
+// NewCommittedHalfIndex returns an empty set. Clear gives its memory back.
+func NewCommittedHalfIndex() *CommittedHalfIndex {
 	t := newTable(commitsMemory)
 	t.maxPerHash = t.maxSlotsPerShard // an identity is delivered once per window; a late commit may need any of them
-	return &CommittedHalves{table: t, seed: rand.Uint64()}
+	return &CommittedHalfIndex{table: t, seed: rand.Uint64()}
 }
 
-func (c *CommittedHalves) hashOf(half *record.View) uint64 {
+func (c *CommittedHalfIndex) hashOf(half *record.View) uint64 {
 	c.keyBuf, _ = appendIdentity(binary.BigEndian.AppendUint64(c.keyBuf[:0], c.seed), waiting.RealTopic(half), half)
 	return xxhash.Sum64(c.keyBuf)
 }
 
-// frozenTime is both the present time and the expiry of every entry in CommittedHalves, so that no entry expires.
+// frozenTime is both the present time and the expiry of every entry in CommittedHalfIndex, so that no entry expires.
 const frozenTime = 1
 
 // Add registers a half message that was committed.
-func (c *CommittedHalves) Add(half *record.View) {
+func (c *CommittedHalfIndex) Add(half *record.View) {
 	c.table.add(newEntry(c.hashOf(half), frozenTime, half.PhysicalOffset), frozenTime)
 }
 
 // CandidateOffsets returns the log offsets of the delivered half records that may equal this one, newest first.
-func (c *CommittedHalves) CandidateOffsets(half *record.View) []int64 {
+func (c *CommittedHalfIndex) CandidateOffsets(half *record.View) []int64 {
 	offsets := c.table.find(nil, c.hashOf(half), frozenTime)
 	slices.Sort(offsets)
 	slices.Reverse(offsets)
@@ -59,10 +59,10 @@ func (c *CommittedHalves) CandidateOffsets(half *record.View) []int64 {
 }
 
 // Clear removes all entries.
-func (c *CommittedHalves) Clear() { c.table.clear() }
+func (c *CommittedHalfIndex) Clear() { c.table.clear() }
 
-// SameHalf reports whether two half records have one identity.
-func SameHalf(a, b *record.View) bool {
+// SameHalfMessage reports whether two half records have one identity.
+func SameHalfMessage(a, b *record.View) bool {
 	first, keyed := appendIdentity(nil, waiting.RealTopic(a), a)
 	second, _ := appendIdentity(nil, waiting.RealTopic(b), b)
 	return bytes.Equal(first, second) && (keyed || bytes.Equal(a.Body, b.Body))

@@ -1,6 +1,6 @@
 // Package dedup finds the first copy of a message that is put again, so that a master stores it once.
 //
-//	put ─▶ ScanLogFor ─▶ FindDuplicates: same put id? ─ no ─▶ same message in the window? ─ no ─▶ append ─▶ AddStored
+//	put ─▶ ScanLogFor ─▶ FindDuplicates: same put id? ─ no ─▶ same message in the window? ─ no ─▶ append ─▶ IndexStored
 //	                                       │ yes                        │ yes
 //	                                       └────────▶ the first copy ◀──┘
 //
@@ -14,7 +14,7 @@
 // master has them. Their entries are also saved in files (FORMAT.md), so that a start need not read the log.
 //
 // Half messages are in no window, because the first copy may be rolled back. Package delivery drops their duplicates at
-// the commit, with CommittedHalves.
+// the commit, with CommittedHalfIndex.
 //
 // What this package does not do: it appends nothing, waits for no slave, and does not know whether a first copy was
 // recalled or rolled back. Package store does that.

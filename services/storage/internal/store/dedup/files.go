@@ -36,39 +36,39 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// recordIdentity distinguishes a record from one that another master has stored at the same offset.
-type recordIdentity struct {
+// recordFingerprint distinguishes a record from one that another master has stored at the same offset.
+type recordFingerprint struct {
 	offset, storeTime int64
 	bodyCRC           uint32
 }
 
-func identityOf(v *record.View) recordIdentity {
-	return recordIdentity{v.PhysicalOffset, v.StoreTimestamp, v.BodyCRC}
+func fingerprintOf(v *record.View) recordFingerprint {
+	return recordFingerprint{v.PhysicalOffset, v.StoreTimestamp, v.BodyCRC}
 }
 
 // fileHeader describes the window that a file and the files before it hold together.
 type fileHeader struct {
-	hashSeed         uint64
-	scannedTo        int64
-	lastRecord       recordIdentity
-	evictedBelow     int64
-	coveredWindows   map[string]time.Duration
-	latestExpiry     int64 // the latest second in which an entry of this file expires
-	oldestNeededFile int64 // the number of the oldest file that is still needed
-	isOldFormat      bool  // the file has the oldFormat
+	hashSeed           uint64
+	scannedTo          int64
+	lastRecord         recordFingerprint
+	evictedBelowOffset int64
+	indexedWindows     map[string]time.Duration
+	latestExpiry       int64 // the latest second in which an entry of this file expires
+	oldestNeededFile   int64 // the number of the oldest file that is still needed
+	isOldFormat        bool  // the file has the oldFormat
 }
 
 func (s fileHeader) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, format), s.hashSeed)
 	for _, n := range []int64{
 		s.scannedTo, s.lastRecord.offset, s.lastRecord.storeTime, int64(s.lastRecord.bodyCRC),
-		s.evictedBelow, s.latestExpiry, s.oldestNeededFile,
+		s.evictedBelowOffset, s.latestExpiry, s.oldestNeededFile,
 	} {
 		b = binary.AppendVarint(b, n)
 	}
-	b = binary.AppendUvarint(b, uint64(len(s.coveredWindows)))
-	for _, topic := range slices.Sorted(maps.Keys(s.coveredWindows)) {
-		b = binary.AppendUvarint(packed.AppendText(b, topic), uint64(s.coveredWindows[topic]))
+	b = binary.AppendUvarint(b, uint64(len(s.indexedWindows)))
+	for _, topic := range slices.Sorted(maps.Keys(s.indexedWindows)) {
+		b = binary.AppendUvarint(packed.AppendText(b, topic), uint64(s.indexedWindows[topic]))
 	}
 	return b
 }
@@ -92,14 +92,14 @@ func decode(b []byte) (s fileHeader, entries []byte, ok bool) {
 	r := packed.NewReader(b[9:n], false)
 	s = fileHeader{
 		hashSeed: binary.BigEndian.Uint64(b[1:]), scannedTo: r.Varint(),
-		lastRecord:   recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
-		evictedBelow: r.Varint(), latestExpiry: r.Varint(), oldestNeededFile: r.Varint(),
-		coveredWindows: map[string]time.Duration{},
+		lastRecord:         recordFingerprint{r.Varint(), r.Varint(), uint32(r.Varint())},
+		evictedBelowOffset: r.Varint(), latestExpiry: r.Varint(), oldestNeededFile: r.Varint(),
+		indexedWindows: map[string]time.Duration{},
 		isOldFormat:    b[0] == oldFormat,
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
 		topic := r.Text()
-		s.coveredWindows[topic] = time.Duration(r.Uvarint(uint64(rocketmq.MaxDedupWindow)))
+		s.indexedWindows[topic] = time.Duration(r.Uvarint(uint64(rocketmq.MaxDedupWindow)))
 	}
 	return s, b[n-r.Left() : n], r.Err() == nil && r.Left()%entrySize == 0
 }
@@ -186,7 +186,7 @@ func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ f
 			}
 			f.onDisk, f.lastHeader = append(f.onDisk, savedFile{n, s.scannedTo, s.latestExpiry}), s
 			if i < first && s.latestExpiry >= now {
-				t.evictedBelow = max(t.evictedBelow, s.lastRecord.offset)
+				t.evictedBelowOffset = max(t.evictedBelowOffset, s.lastRecord.offset)
 			}
 			for ; i >= first && s.latestExpiry >= now && len(b) > 0; b = b[entrySize:] {
 				add(decodeEntry(b))
@@ -228,7 +228,7 @@ func (f *windowFiles) prepareWrite(s fileHeader, now int64) (write func() error)
 	}
 	f.onDisk = append(f.onDisk, savedFile{number, s.scannedTo, f.latestUnsavedExpiry})
 	n := slices.IndexFunc(f.onDisk, func(k savedFile) bool {
-		return k.number == number || k.expiry >= now && k.scannedTo > s.evictedBelow
+		return k.number == number || k.expiry >= now && k.scannedTo > s.evictedBelowOffset
 	})
 	old := f.onDisk[:n]
 	f.onDisk = f.onDisk[n:]

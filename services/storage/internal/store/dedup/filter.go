@@ -41,12 +41,12 @@ type Options struct {
 
 // Filter recognises duplicates. Its methods may be called concurrently.
 type Filter struct {
-	opts           Options
-	putIDs         putIDIndex
-	windowIndex    windowIndex
-	windowsAtStart *Windows // the windows in the files at the start; nil: there were none
-	status         atomic.Pointer[Status]
-	saveFailed     bool // the last file could not be written; only Run uses it
+	opts         Options
+	putIDs       putIDIndex
+	windowIndex  windowIndex
+	savedWindows *Windows // the windows in the files at the start; nil: there were none
+	status       atomic.Pointer[Status]
+	saveFailed   bool // the last file could not be written; only Run uses it
 }
 
 // Status describes the windows of a node.
@@ -79,8 +79,8 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 		},
 	}
 	if saved, ok := f.windowIndex.files.newestHeader(new([]byte)); ok {
-		f.windowsAtStart = &Windows{
-			ByTopic: saved.coveredWindows, EnabledAt: o.Windows().EnabledAt, TopicTableUnknown: true,
+		f.savedWindows = &Windows{
+			ByTopic: saved.indexedWindows, EnabledAt: o.Windows().EnabledAt, TopicTableUnknown: true,
 		}
 	}
 	f.status.Store(&Status{})
@@ -108,10 +108,10 @@ func (f *Filter) Close() {
 
 // currentWindows returns the windows in force. Until the topic table is known, those from before the start hold.
 func (f *Filter) currentWindows() *Windows {
-	if now := f.opts.Windows(); !now.TopicTableUnknown || f.windowsAtStart == nil {
+	if now := f.opts.Windows(); !now.TopicTableUnknown || f.savedWindows == nil {
 		return now
 	}
-	return f.windowsAtStart
+	return f.savedWindows
 }
 
 // WindowLength returns the window of a topic; 0: it has none.

@@ -171,10 +171,10 @@ func TestARecordInABodyIsNoPlaceToStart(t *testing.T) {
 		r.write(&record.Draft{Topic: "other", Body: body})
 	}
 	log := r.windowIndex.log
-	if log.identityAt(bodyAt).storeTime != 1 {
+	if log.fingerprintAt(bodyAt).storeTime != 1 {
 		t.Fatal("the forgery fails")
 	}
-	if from := log.offsetAtTime(r.now.UnixMilli()); log.identityAt(from).storeTime != r.now.UnixMilli() {
+	if from := log.offsetAtTime(r.now.UnixMilli()); log.fingerprintAt(from).storeTime != r.now.UnixMilli() {
 		t.Errorf("the reading begins at %d, in a body", from)
 	}
 }
@@ -193,7 +193,7 @@ func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
 	for _, stall := range []time.Duration{0, time.Minute + time.Second} {
 		r.check.Put = Put{HasPutIDs: true, Now: r.now.Add(stall)}
 		r.check.FirstTryTime = FirstTryTime(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
-		if from := r.putIDs.searchStart(r.check.FirstTryTime); from > first[0] || r.log.End()-from > r.log.End()/8 {
+		if from := r.putIDs.searchStartOffset(r.check.FirstTryTime); from > first[0] || r.log.End()-from > r.log.End()/8 {
 			t.Errorf("after %v the reading begins at %d of %d", stall, from, r.log.End())
 		}
 	}
@@ -230,8 +230,8 @@ func TestALongReadingForgetsNoRepeat(t *testing.T) {
 		r.write(d)
 	}
 	r.put(try{overtaken.messages, 2, r.now})
-	if _, stored := r.put(overtaken); stored[0] || r.putIDs.scannedPuts.evictedBelow == 0 {
-		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.putIDs.scannedPuts.evictedBelow)
+	if _, stored := r.put(overtaken); stored[0] || r.putIDs.scannedPuts.evictedBelowOffset == 0 {
+		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.putIDs.scannedPuts.evictedBelowOffset)
 	}
 }
 
@@ -248,8 +248,8 @@ func TestWhatTheStoreMakesOfAMessageIsNoFirstCopy(t *testing.T) {
 
 func exampleState() (fileHeader, []byte) {
 	return fileHeader{
-		hashSeed: 0x0102030405060708, scannedTo: 300, lastRecord: recordIdentity{150, 1_000_000, 9},
-		latestExpiry: 1120, oldestNeededFile: 1, coveredWindows: map[string]time.Duration{"T": 2 * time.Minute},
+		hashSeed: 0x0102030405060708, scannedTo: 300, lastRecord: recordFingerprint{150, 1_000_000, 9},
+		latestExpiry: 1120, oldestNeededFile: 1, indexedWindows: map[string]time.Duration{"T": 2 * time.Minute},
 	}, newEntry(0xAABBCCDDEE<<expiryBits, 1120, 150).appendTo(nil)
 }
 
@@ -322,14 +322,14 @@ func BenchmarkPut(b *testing.B) {
 				strconv.AppendInt(digits[:0], 1e12+n, 10)
 				var g PutGroup
 				if role == "master" {
-					g.Include(c)
+					g.AddPut(c)
 					r.LockGroup(&g)
 					r.FindDuplicates(c, batch.Records)
 				}
 				_, err := r.log.Append(batch)
 				r.must(err)
 				if role == "master" {
-					r.AddStored(c, batch.Records)
+					r.IndexStored(c, batch.Records)
 					r.UnlockGroup(&g)
 				}
 				for role != "plain" && n%5000 == 0 && r.followLog(false) {

@@ -12,8 +12,8 @@ type PutGroup struct {
 	unwrittenHashes                map[uint64]bool // hashes of the unwritten records that have passed FindDuplicates
 }
 
-// Include adds a put before LockGroup.
-func (g *PutGroup) Include(c *PutCheck) {
+// AddPut adds a put before LockGroup.
+func (g *PutGroup) AddPut(c *PutCheck) {
 	g.hasPutIDs = g.hasPutIDs || c.HasPutIDs
 	g.hasRetry = g.hasRetry || c.FirstTryTime != 0
 	g.hasWindow = g.hasWindow || c.Window > 0

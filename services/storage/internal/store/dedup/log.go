@@ -63,9 +63,9 @@ func (r logReader) withRecord(offset int64, maxSize int, f func(*record.View)) {
 	}
 }
 
-// identityAt returns the identity of the record at a log offset, or the zero value if there is none.
-func (r logReader) identityAt(offset int64) (a recordIdentity) {
-	r.withRecord(offset, math.MaxInt, func(v *record.View) { a = identityOf(v) })
+// fingerprintAt returns the identity of the record at a log offset, or the zero value if there is none.
+func (r logReader) fingerprintAt(offset int64) (a recordFingerprint) {
+	r.withRecord(offset, math.MaxInt, func(v *record.View) { a = fingerprintOf(v) })
 	return a
 }
 
@@ -76,7 +76,7 @@ func (r logReader) offsetAtTime(time int64) int64 {
 	for low, high := found, r.End(); high-low > closeEnough; {
 		middle := low + (high-low)/2
 		var head record.View
-		r.withRecord(r.recordAfter(middle), math.MaxInt, func(v *record.View) {
+		r.withRecord(r.nextRecordOffset(middle), math.MaxInt, func(v *record.View) {
 			head = *v
 			head.Topic, head.Body, head.Properties = bytes.Clone(v.Topic), nil, nil
 		})
@@ -92,8 +92,8 @@ func (r logReader) offsetAtTime(time int64) int64 {
 	return found
 }
 
-// recordAfter returns the first offset after a given one at which a valid record seems to begin, or -1.
-func (r logReader) recordAfter(offset int64) int64 {
+// nextRecordOffset returns the first offset after a given one at which a valid record seems to begin, or -1.
+func (r logReader) nextRecordOffset(offset int64) int64 {
 	for limit := 4 << 10; limit <= 64<<20; limit *= 4 {
 		b, release, err := r.View(offset, limit)
 		if err != nil {

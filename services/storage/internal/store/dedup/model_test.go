@@ -82,7 +82,7 @@ func (w *walk) play(p try) {
 				w.t.Fatalf("%+v of put %d was stored, though %+v is at %d", m, putID, w.model[offset], offset)
 			}
 		}
-		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.windowIndex.log.identityAt(offsets[i]).storeTime)}
+		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.windowIndex.log.fingerprintAt(offsets[i]).storeTime)}
 	}
 }
 
@@ -143,7 +143,7 @@ func (w *walk) replicate() {
 	for range w.random.IntN(40) {
 		m := w.message(pick(w, "A", "B", "C"), false)
 		offset := w.write(m.draft())
-		w.model[offset] = logged{m, 0, time.UnixMilli(w.windowIndex.log.identityAt(offset).storeTime)}
+		w.model[offset] = logged{m, 0, time.UnixMilli(w.windowIndex.log.fingerprintAt(offset).storeTime)}
 	}
 }
 

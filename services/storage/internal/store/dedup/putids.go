@@ -48,8 +48,8 @@ type putIDIndex struct {
 	observedRetries []entry // retries in the log that the table lacks
 }
 
-// searchStart returns the log offset from which to search for a first try that was stored at a time, in ms, or later.
-func (p *putIDIndex) searchStart(time int64) int64 {
+// searchStartOffset returns the log offset from which to search for a first try that was stored at a time, in ms, or later.
+func (p *putIDIndex) searchStartOffset(time int64) int64 {
 	limit := p.log.End() - maxLookBack
 	return max(p.log.offsetAtTime(time), limit-limit%p.log.FileSize())
 }

@@ -124,7 +124,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 	}
 	r.must(r.ScanLogFor(r.t.Context(), c))
 	var g PutGroup
-	g.Include(c)
+	g.AddPut(c)
 	r.LockGroup(&g)
 	defer r.UnlockGroup(&g)
 	if !r.FindDuplicates(c, records) {
@@ -141,15 +141,15 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		a, err = r.log.Append(&commitlog.Batch{Records: fresh, Now: r.now})
 		r.must(err)
 	}
-	r.AddStored(c, fresh)
+	r.IndexStored(c, fresh)
 	for i, rec := range records {
 		switch {
 		case stored[i]:
 			offsets, a.Offset = append(offsets, a.Offset), a.Offset+int64(len(rec))
-		case c.Duplicates[i].First != nil:
-			offsets = append(offsets, c.Duplicates[i].First.Offset)
+		case c.Duplicates[i].FirstCopy != nil:
+			offsets = append(offsets, c.Duplicates[i].FirstCopy.Offset)
 		default:
-			offsets = append(offsets, offsets[c.Duplicates[i].FirstNumberInBatch-1])
+			offsets = append(offsets, offsets[c.Duplicates[i].FirstCopyNumberInBatch-1])
 		}
 	}
 	return offsets, stored

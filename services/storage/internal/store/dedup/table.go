@@ -54,19 +54,19 @@ func (e entry) secondsLeft(now int64) uint64 { return (e.hashAndExpiry - uint64(
 // table is a hash table of entries with a bound on its memory. That memory is mapped and not on the heap, where the
 // collector would let as much garbage gather again. Times are seconds since 1970. Only find may run concurrently.
 type table struct {
-	shards           [shardCount]shard
-	maxSlotsPerShard int   // bounds the slots of one shard
-	maxPerHash       int   // bounds the entries with one hash
-	usedSlots        int64 // slots of all shards, expired entries included
-	totalSlots       int64
-	evictedBelow     int64 // entries before this log offset may have been removed for lack of memory
-	lastSweptShard   uint8 // the shard that sweep looked at last
-	scratch          []entry
+	shards             [shardCount]shard
+	maxSlotsPerShard   int   // bounds the slots of one shard
+	maxPerHash         int   // bounds the entries with one hash
+	usedSlots          int64 // slots of all shards, expired entries included
+	totalSlots         int64
+	evictedBelowOffset int64 // entries before this log offset may have been removed for lack of memory
+	lastSweptShard     uint8 // the shard that sweep looked at last
+	scratch            []entry
 }
 
 // shard is a part of a table that is rebuilt by itself, so that no put waits long. It probes linearly.
 type shard struct {
-	memory    []byte
+	slotBytes []byte
 	usedSlots int
 }
 
@@ -79,14 +79,14 @@ func (t *table) capacity() int64 { return int64(t.maxSlotsPerShard) * shardCount
 
 func (t *table) shardOf(hash uint64) *shard { return &t.shards[hash>>shardShift] }
 
-func (s *shard) slotCount() int { return len(s.memory) / entrySize }
+func (s *shard) slotCount() int { return len(s.slotBytes) / entrySize }
 
 func (s *shard) full() bool { return s.usedSlots*100 >= s.slotCount()*fullLoad }
 
-func (s *shard) at(i int) entry { return decodeEntry(s.memory[i*entrySize:]) }
+func (s *shard) at(i int) entry { return decodeEntry(s.slotBytes[i*entrySize:]) }
 
 func (s *shard) set(i int, e entry) {
-	b := s.memory[i*entrySize:][:entrySize]
+	b := s.slotBytes[i*entrySize:][:entrySize]
 	binary.LittleEndian.PutUint64(b, e.hashAndExpiry)
 	binary.LittleEndian.PutUint64(b[8:], uint64(e.logOffset))
 }
@@ -123,7 +123,7 @@ func (t *table) add(e entry, now int64) {
 		t.rebuildShard(s, now)
 	}
 	if s.full() { // the system has no memory
-		t.evictedBelow = max(t.evictedBelow, e.logOffset)
+		t.evictedBelowOffset = max(t.evictedBelowOffset, e.logOffset)
 		return
 	}
 	t.insert(s, e, now)
@@ -180,7 +180,7 @@ func (t *table) rebuildShard(s *shard, now int64) {
 		want == t.maxSlotsPerShard {
 		t.reallocateShard(s, want)
 	}
-	clear(s.memory)
+	clear(s.slotBytes)
 	t.usedSlots -= int64(s.usedSlots)
 	s.usedSlots = 0
 	from := t.chooseEvictionOffset(live, s.slotCount()*keptLoad/100)
@@ -202,7 +202,7 @@ func (t *table) chooseEvictionOffset(live []entry, keep int) (from int64) {
 	}
 	slices.Sort(sample)
 	from = sample[min((len(live)-keep)*len(sample)/len(live), len(sample)-1)]
-	t.evictedBelow = max(t.evictedBelow, from)
+	t.evictedBelowOffset = max(t.evictedBelowOffset, from)
 	return from
 }
 
@@ -219,11 +219,11 @@ func (t *table) reallocateShard(s *shard, slots int) {
 			return
 		}
 	}
-	if s.memory != nil {
-		_ = unix.Munmap(s.memory) // it fails only for memory that is not mapped
+	if s.slotBytes != nil {
+		_ = unix.Munmap(s.slotBytes) // it fails only for memory that is not mapped
 	}
 	t.usedSlots, t.totalSlots = t.usedSlots-int64(s.usedSlots), t.totalSlots+int64(slots-s.slotCount())
-	*s = shard{memory: memory}
+	*s = shard{slotBytes: memory}
 }
 
 // sweepNextShard gives back the memory that the next shard no longer needs.
@@ -242,7 +242,7 @@ func (t *table) clear() {
 	for i := range t.shards {
 		t.reallocateShard(&t.shards[i], 0)
 	}
-	t.evictedBelow, t.scratch = 0, nil
+	t.evictedBelowOffset, t.scratch = 0, nil
 }
 
 // bulkLoad gives an empty table about n entries, which each passes to add. They are first sorted into their shards, and

@@ -43,18 +43,18 @@ type windowIndex struct {
 	backfilledWindows atomic.Pointer[Windows] // the windows for which no earlier message is missing
 	hadRecentPut      atomic.Bool             // a put has come since Run last checked
 
-	mu                sync.Mutex // held from the search for a first copy to the append
-	table             *table
-	files             *windowFiles
-	windows           *Windows                 // nil: nothing is loaded
-	coveredWindows    map[string]time.Duration // the lengths that are complete without backfill; never changed in place
-	seed              uint64
-	scannedTo         int64
-	lastRecord        recordIdentity // identifies the record before scannedTo
-	backfillRange     logRange
-	putsWaitUntil     time.Time      // until when a put waits for the backfill
-	lastEvictedRecord recordIdentity // identifies the record at table.evictedBelow
-	identityBuf       []byte
+	mu                   sync.Mutex // held from the search for a first copy to the append
+	table                *table
+	files                *windowFiles
+	windows              *Windows                 // nil: nothing is loaded
+	indexedWindows       map[string]time.Duration // the lengths that are complete without backfill; never changed in place
+	seed                 uint64
+	scannedTo            int64
+	lastRecord           recordFingerprint // identifies the record before scannedTo
+	backfillRange        logRange
+	backfillWaitDeadline time.Time         // until when a put waits for the backfill
+	lastEvictedRecord    recordFingerprint // identifies the record at table.evictedBelowOffset
+	identityBuf          []byte
 }
 
 // applyWindows applies the topics' current windows.
@@ -80,14 +80,14 @@ func (w *windowIndex) applyWindows(windows *Windows, now time.Time) {
 	covered := map[string]time.Duration{}
 	var missing time.Duration
 	for topic, d := range windows.ByTopic {
-		if covered[topic] = min(d, w.coveredWindows[topic]); covered[topic] < d {
+		if covered[topic] = min(d, w.indexedWindows[topic]); covered[topic] < d {
 			missing = max(missing, min(d, now.Sub(time.UnixMilli(windows.EnabledAt[topic]))), time.Millisecond)
 		}
 	}
-	w.windows, w.coveredWindows, w.backfillRange = windows, covered, logRange{}
+	w.windows, w.indexedWindows, w.backfillRange = windows, covered, logRange{}
 	if missing > 0 {
 		w.backfillRange = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.scannedTo}
-		w.putsWaitUntil = now.Add(timeout)
+		w.backfillWaitDeadline = now.Add(timeout)
 	}
 	w.finishBackfill()
 }
@@ -95,7 +95,7 @@ func (w *windowIndex) applyWindows(windows *Windows, now time.Time) {
 // finishBackfill records that all windows are complete, if the backfill is done.
 func (w *windowIndex) finishBackfill() {
 	if w.backfillRange.done() {
-		w.coveredWindows = w.windows.ByTopic
+		w.indexedWindows = w.windows.ByTopic
 		w.backfilledWindows.Store(w.windows)
 	}
 }
@@ -107,30 +107,30 @@ func (w *windowIndex) load(now int64) {
 		saved = fileHeader{hashSeed: rand.Uint64(), scannedTo: min(w.dispatchedOffset(), w.log.End())}
 	}
 	w.seed, w.scannedTo = saved.hashSeed, saved.scannedTo
-	w.lastRecord, w.coveredWindows = saved.lastRecord, saved.coveredWindows
-	w.table.evictedBelow = max(w.table.evictedBelow, saved.evictedBelow)
+	w.lastRecord, w.indexedWindows = saved.lastRecord, saved.indexedWindows
+	w.table.evictedBelowOffset = max(w.table.evictedBelowOffset, saved.evictedBelowOffset)
 	// After the bound on memory was raised, what it has evicted is read from the log again.
 	if w.table.usedSlots < w.table.capacity()*3/4 {
-		age := time.Duration(now-w.log.identityAt(w.table.evictedBelow).storeTime/1000) * time.Second
-		if w.table.evictedBelow > 0 && age <= longestWindow(w.coveredWindows) {
-			w.coveredWindows = nil
+		age := time.Duration(now-w.log.fingerprintAt(w.table.evictedBelowOffset).storeTime/1000) * time.Second
+		if w.table.evictedBelowOffset > 0 && age <= longestWindow(w.indexedWindows) {
+			w.indexedWindows = nil
 		}
-		w.table.evictedBelow = 0
+		w.table.evictedBelowOffset = 0
 	}
 }
 
 // matchesLog reports whether the log still has the record that a header names, or has dropped it with its oldest files.
 func (w *windowIndex) matchesLog(s fileHeader) bool {
 	return s.scannedTo <= w.log.End() &&
-		(w.log.identityAt(s.lastRecord.offset) == s.lastRecord || s.lastRecord.offset < w.log.FirstOffset())
+		(w.log.fingerprintAt(s.lastRecord.offset) == s.lastRecord || s.lastRecord.offset < w.log.FirstOffset())
 }
 
 // unload forgets everything that is in memory.
 func (w *windowIndex) unload() {
 	w.table.clear()
 	w.files.unsavedEntries = nil
-	w.windows, w.coveredWindows, w.scannedTo = nil, nil, 0
-	w.lastRecord, w.backfillRange, w.lastEvictedRecord = recordIdentity{}, logRange{}, recordIdentity{}
+	w.windows, w.indexedWindows, w.scannedTo = nil, nil, 0
+	w.lastRecord, w.backfillRange, w.lastEvictedRecord = recordFingerprint{}, logRange{}, recordFingerprint{}
 	w.backfilledWindows.Store(nil)
 }
 
@@ -143,7 +143,7 @@ func (w *windowIndex) readNewRecords(end int64, now time.Time) (more bool) {
 		return false
 	}
 	w.scannedTo, more = w.log.scan(logRange{w.scannedTo, end}, func(v *record.View) {
-		w.lastRecord = identityOf(v)
+		w.lastRecord = fingerprintOf(v)
 		w.addIfInWindow(v, now.Unix(), nil)
 	})
 	return more && w.scannedTo < end
@@ -156,9 +156,9 @@ func (w *windowIndex) readBackfill(now time.Time) (more bool) {
 	}
 	w.backfillRange.pos, more = w.log.scan(w.backfillRange, func(v *record.View) {
 		if v.PhysicalOffset >= w.lastRecord.offset {
-			w.lastRecord = identityOf(v)
+			w.lastRecord = fingerprintOf(v)
 		}
-		w.addIfInWindow(v, now.Unix(), w.coveredWindows)
+		w.addIfInWindow(v, now.Unix(), w.indexedWindows)
 	})
 	w.finishBackfill()
 	return more && !w.backfillRange.done()
@@ -201,10 +201,10 @@ func (w *windowIndex) isInWindow(topic string, first *record.View, now time.Time
 // prepareSave prepares a file if one is due or, with always, if anything has changed. It returns its writer, or nil.
 func (w *windowIndex) prepareSave(now int64, always bool) (write func() error) {
 	s := fileHeader{hashSeed: w.seed, scannedTo: w.scannedTo, lastRecord: w.lastRecord}
-	s.evictedBelow, s.coveredWindows = w.table.evictedBelow, w.coveredWindows
+	s.evictedBelowOffset, s.indexedWindows = w.table.evictedBelowOffset, w.indexedWindows
 	was := w.files.lastHeader
-	if w.lastRecord == (recordIdentity{}) ||
-		maps.Equal(s.coveredWindows, was.coveredWindows) && !w.files.isSaveDue(s.scannedTo) &&
+	if w.lastRecord == (recordFingerprint{}) ||
+		maps.Equal(s.indexedWindows, was.indexedWindows) && !w.files.isSaveDue(s.scannedTo) &&
 			(!always || s.scannedTo == was.scannedTo && len(w.files.unsavedEntries) == 0) {
 		return nil
 	}
@@ -213,8 +213,8 @@ func (w *windowIndex) prepareSave(now int64, always bool) (write func() error) {
 
 // status describes the window.
 func (w *windowIndex) status(now time.Time) Status {
-	if w.lastEvictedRecord.offset != w.table.evictedBelow {
-		w.lastEvictedRecord = recordIdentity{offset: w.table.evictedBelow, storeTime: w.log.identityAt(w.table.evictedBelow).storeTime}
+	if w.lastEvictedRecord.offset != w.table.evictedBelowOffset {
+		w.lastEvictedRecord = recordFingerprint{offset: w.table.evictedBelowOffset, storeTime: w.log.fingerprintAt(w.table.evictedBelowOffset).storeTime}
 	}
 	s := Status{Messages: w.table.usedSlots, Memory: w.table.totalSlots * entrySize}
 	if age := now.Sub(time.UnixMilli(w.lastEvictedRecord.storeTime)); age < longestWindow(w.windows.ByTopic) {

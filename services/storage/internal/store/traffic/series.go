@@ -36,7 +36,7 @@ var (
 type series struct {
 	lastActiveSecond int64 // the latest second with traffic, since 1970
 	slots            [48]Count
-	topicTotal       *topicTotal // the total of its topic, if that is among the MaxTopics
+	cachedTopicTotal *topicTotal // the total of its topic, if that is among the MaxTopics
 }
 
 func (s *series) add(second int64, c Count) {

@@ -29,13 +29,13 @@ type TopicGroup struct{ Topic, Group string }
 type Table struct {
 	began time.Time
 
-	mu            sync.Mutex // guards the following
-	overallSeries series
-	totals        dailyTotals
-	byTopicGroup  map[TopicGroup]*series
-	topicTotals   topicTotals
-	sweptAt       time.Time
-	lastFullAt    time.Time // when a name was last refused because the table was full
+	mu             sync.Mutex // guards the following
+	overallSeries  series
+	totals         dailyTotals
+	byTopicGroup   map[TopicGroup]*series
+	topicTotals    topicTotals
+	sweptAt        time.Time
+	lastOverflowAt time.Time // when a name was last refused because the table was full
 }
 
 // NewTable makes a table that counts from now on.
@@ -47,11 +47,11 @@ func NewTable(now time.Time) *Table {
 
 // Add counts a call once in the total, and once for each name. At most one of the names has a topic.
 func (t *Table) Add(now time.Time, messages int, bytes int64, names ...TopicGroup) {
-	t.AddCalls(now, Count{1, int64(messages), bytes}, names...)
+	t.AddCount(now, Count{1, int64(messages), bytes}, names...)
 }
 
-// AddCalls is Add for several calls.
-func (t *Table) AddCalls(now time.Time, c Count, names ...TopicGroup) {
+// AddCount is Add for several calls.
+func (t *Table) AddCount(now time.Time, c Count, names ...TopicGroup) {
 	second := now.Unix()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,7 +59,7 @@ func (t *Table) AddCalls(now time.Time, c Count, names ...TopicGroup) {
 	t.totals.rollOver(now)
 	t.totals.Now.add(c)
 	for _, name := range names {
-		s := t.seriesFor(name, now)
+		s := t.getOrAddSeries(name, now)
 		if s != nil {
 			s.add(second, c)
 		}
@@ -69,8 +69,8 @@ func (t *Table) AddCalls(now time.Time, c Count, names ...TopicGroup) {
 	}
 }
 
-// seriesFor returns the series of a name, or nil if there is no room for a new one.
-func (t *Table) seriesFor(name TopicGroup, now time.Time) *series {
+// getOrAddSeries returns the series of a name, or nil if there is no room for a new one.
+func (t *Table) getOrAddSeries(name TopicGroup, now time.Time) *series {
 	if s := t.byTopicGroup[name]; s != nil {
 		return s
 	}
@@ -80,7 +80,7 @@ func (t *Table) seriesFor(name TopicGroup, now time.Time) *series {
 		maps.DeleteFunc(t.byTopicGroup, func(_ TopicGroup, s *series) bool { return s.lastActiveSecond < idle })
 	}
 	if len(t.byTopicGroup) >= MaxNames {
-		t.lastFullAt = now
+		t.lastOverflowAt = now
 		return nil
 	}
 	s := &series{}
@@ -96,7 +96,7 @@ func (t *Table) RecentWindows(now time.Time, name TopicGroup) (RecentWindows, er
 	switch {
 	case name == TopicGroup{}:
 		s = &t.overallSeries
-	case s == nil && now.Sub(t.lastFullAt) < idleTime:
+	case s == nil && now.Sub(t.lastOverflowAt) < idleTime:
 		return RecentWindows{}, ErrNotCounted
 	case s == nil:
 		s = &series{}

@@ -13,7 +13,7 @@ const (
 	OtherTopics = "(other)"
 )
 
-// topicTotal is the traffic of a topic since it became one of the MaxTopics.
+// cachedTopicTotal is the traffic of a topic since it became one of the MaxTopics.
 type topicTotal struct {
 	Count
 	lastActiveSecond int64 // the latest second with traffic, since 1970
@@ -30,7 +30,7 @@ type topicTotals struct {
 func (t *topicTotals) add(s *series, topic string, second int64, c Count) {
 	var total *topicTotal
 	if s != nil {
-		total = s.topicTotal
+		total = s.cachedTopicTotal
 	}
 	if total == nil || total.dropped {
 		if total = t.byTopic[topic]; total == nil && len(t.byTopic) < MaxTopics {
@@ -38,7 +38,7 @@ func (t *topicTotals) add(s *series, topic string, second int64, c Count) {
 			t.byTopic[strings.Clone(topic)] = total
 		}
 		if s != nil {
-			s.topicTotal = total
+			s.cachedTopicTotal = total
 		}
 	}
 	if total == nil {

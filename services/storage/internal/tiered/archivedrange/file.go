@@ -39,7 +39,7 @@ func Open(o Options) (*Tracker, error) {
 	k.current.Store(newSnapshot(nil))
 	switch err := k.file.Load(&storagev1.ArchivedPast{}); {
 	case errors.Is(err, fs.ErrNotExist):
-		k.adoptRestoredParents()
+		k.loadRestoredParentArchives()
 	case errors.Is(err, durable.ErrCorrupt):
 		o.Logger.Warn("the note of the archived past is damaged, so all removed files count as archived",
 			"file", k.file.Path)
@@ -52,9 +52,9 @@ func Open(o Options) (*Tracker, error) {
 	return k, nil
 }
 
-// adoptRestoredParents records the parent archives of a restored folder before its log has an epoch. An empty node may
+// loadRestoredParentArchives records the parent archives of a restored folder before its log has an epoch. An empty node may
 // copy that log and become its first master, and would otherwise begin the archive without them.
-func (k *Tracker) adoptRestoredParents() {
+func (k *Tracker) loadRestoredParentArchives() {
 	list, _, err := durable.ReadChecked(k.opts.FS, filepath.Join(k.opts.Root, parents.File))
 	if err == nil { // The archiver reports a file that cannot be read.
 		_, err = parents.Parse(list)

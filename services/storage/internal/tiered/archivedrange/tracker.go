@@ -35,16 +35,16 @@ type Tracker struct {
 
 // stateSnapshot is one state of the archived range. Its channel is closed when the next version replaces it.
 type stateSnapshot struct {
-	state      *storagev1.ArchivedPast // is nil if nothing is known of an archive
-	hasParents bool
-	replaced   chan struct{}
+	state             *storagev1.ArchivedPast // is nil if nothing is known of an archive
+	hasParentArchives bool
+	replaced          chan struct{}
 	// verifiedEpochID is the id of the last epoch of a history that the state is known to describe, or 0.
 	verifiedEpochID atomic.Uint64
 }
 
 func newSnapshot(state *storagev1.ArchivedPast) *stateSnapshot {
 	list, _ := parents.Parse([]byte(state.GetParents())) // The empty text is no list.
-	return &stateSnapshot{state: state, hasParents: len(list) > 0, replaced: make(chan struct{})}
+	return &stateSnapshot{state: state, hasParentArchives: len(list) > 0, replaced: make(chan struct{})}
 }
 
 // Changed returns a channel that is closed at the next change of the state.
@@ -162,14 +162,14 @@ func (k *Tracker) RangeBeforeLocalLog() (archive.Range, bool) {
 		return archive.Range{}, false
 	}
 	r := archive.Range{From: v.state.GetFromOffset(), To: k.opts.CommitLog.First()}
-	if v.hasParents {
+	if v.hasParentArchives {
 		r.From = 0
 	}
-	return r, r.From < r.To && v.belongsTo(k.opts.CommitLog)
+	return r, r.From < r.To && v.describesLog(k.opts.CommitLog)
 }
 
-// belongsTo reports whether the state describes a log. Every read asks, so the answer is cached for each epoch.
-func (v *stateSnapshot) belongsTo(log CommitLog) bool {
+// describesLog reports whether the state describes a log. Every read asks, so the answer is cached for each epoch.
+func (v *stateSnapshot) describesLog(log CommitLog) bool {
 	if id := v.verifiedEpochID.Load(); id != 0 && id == log.EpochID() {
 		return true
 	}

@@ -23,7 +23,7 @@ type RangeTracker interface {
 }
 
 // updateProgress measures the progress, and extends the node's archived range. The caller holds the lock.
-func (s *session) updateProgress(k *inventory, l archive.Log) {
+func (s *session) updateProgress(k *bucketInventory, l archive.Log) {
 	p := &s.progress
 	p.measure(k, l)
 	if s.opts.ArchivedRange != nil && p.measured && k.archiveStartTime() != 0 && p.segmentsEnd >= l.First {
@@ -40,7 +40,7 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 	}
 	var history epochs.History
 	var began int64
-	err := s.withInventory(func(k *inventory, l archive.Log) { history, began = l.History, k.archiveStartTime() })
+	err := s.withInventory(func(k *bucketInventory, l archive.Log) { history, began = l.History, k.archiveStartTime() })
 	if err != nil || began == 0 {
 		return errNotBegun
 	}
@@ -68,7 +68,7 @@ func (a *Archiver) IsPastAllRetentions(storeTime int64) bool {
 }
 
 // hasSegmentsOrPoints reports whether a master has archived more than tails.
-func (k *inventory) hasSegmentsOrPoints() bool {
+func (k *bucketInventory) hasSegmentsOrPoints() bool {
 	return k.Had.From < k.Had.To || slices.ContainsFunc(k.Names, func(n archive.Name) bool {
 		return n.Kind == archive.KindPoint || n.Kind == archive.KindIndex
 	})

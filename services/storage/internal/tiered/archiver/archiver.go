@@ -61,8 +61,8 @@ type Options struct {
 	// ExpiryHourLength lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a
 	// deletion marker or a listing lasts this long. It must divide an hour, and 0 is a real hour.
 	ExpiryHourLength time.Duration
-	// BacklogRate is in bytes a second, and 0 is no limit.
-	BacklogRate int64
+	// BacklogBytesPerSecond is in bytes a second, and 0 is no limit.
+	BacklogBytesPerSecond int64
 	// OnArchiveFound is called whenever the bucket has shown that it has this log's archive.
 	OnArchiveFound func()
 	// OnLocalLogDamage, which may be nil, is called where the local log is damaged. It must not block.
@@ -102,7 +102,7 @@ func New(o Options) (*Archiver, error) {
 	a := &Archiver{opts: o}
 	a.initialFirstOffset.Store(-1)
 	a.retentions.Store(a.retentionsOf(nil))
-	return a, a.instrument()
+	return a, a.registerMetrics()
 }
 
 // Run runs one session for each role of the node until ctx ends. It returns nil.

@@ -223,7 +223,7 @@ func TestAFrozenBucketHoldsTheFiles(t *testing.T) {
 func TestAStatusDoesNotWaitForADecision(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := w.newMaster().put(1).start()
-		if err := m.session.Load().withInventory(func(*inventory, archive.Log) { m.well() }); err != nil {
+		if err := m.session.Load().withInventory(func(*bucketInventory, archive.Log) { m.well() }); err != nil {
 			w.Error(err)
 		}
 	})
@@ -289,7 +289,7 @@ func TestAFullDiskLeavesAGap(t *testing.T) {
 
 func TestTurningItOnForAnOlderLog(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.BacklogRate = fileSize
+		w.options.BacklogBytesPerSecond = fileSize
 		m := w.newMaster().put(perFile).promote().put(21*perFile + 1)
 		m.change(func() { m.first = 2 * fileSize }).promote().start()
 		elapse(9 * time.Second)

@@ -26,7 +26,7 @@ func (s *session) watchDivergentMasters(ctx context.Context) {
 			continue
 		}
 		// `tandemctl archive choose` adds an epoch object, which should end the warning at once.
-		present, err := s.listKind(ctx, archive.KindEpoch)
+		present, err := s.listObjects(ctx, archive.KindEpoch)
 		if err != nil || slices.Equal(present, epochs) && time.Now().Before(next) {
 			continue
 		}
@@ -45,7 +45,7 @@ func (s *session) watchDivergentMasters(ctx context.Context) {
 // listForDivergence adds the restore points to the epochs. If another site has written one, it also adds the indexes
 // and tails of the restore window.
 func (s *session) listForDivergence(ctx context.Context, epochs []archive.Name) (archive.Contents, error) {
-	points, err := s.listKind(ctx, archive.KindPoint)
+	points, err := s.listObjects(ctx, archive.KindPoint)
 	c, first := archive.Contents{Names: slices.Concat(epochs, points)}, archive.End
 	if err != nil || !c.SpansGenerations() {
 		return c, err
@@ -65,7 +65,7 @@ func (s *session) listForDivergence(ctx context.Context, epochs []archive.Name) 
 
 func (s *session) warnOfDivergence(c archive.Contents) {
 	var history epochs.History
-	if s.withInventory(func(_ *inventory, l archive.Log) { history = l.History }) != nil {
+	if s.withInventory(func(_ *bucketInventory, l archive.Log) { history = l.History }) != nil {
 		return
 	}
 	var warning failure

@@ -30,7 +30,7 @@ type expiryPass struct {
 	*session
 	epochHistory      epochs.History
 	logFileSize       int64
-	topicRetentions   windowRetentions
+	topicRetentions   restoreWindowRetentions
 	shortestRetention int64
 	// oldestRestorableTime is the oldest time that could be restored when the pass began.
 	oldestRestorableTime int64
@@ -38,14 +38,14 @@ type expiryPass struct {
 	deletablePacks map[archive.Name]bool
 	// nonSegmentObjects lists all objects but the segments. The tails are moved to tails, and sorted by their ends.
 	nonSegmentObjects remote.Listing
-	tails             []archive.Name
+	tailObjects       []archive.Name
 	// Pins keep the segments up to pinnedUpTo, and restore points keep the segments beyond neededFrom.
-	pinnedUpTo, neededFrom   int64
-	reachedUnexpired         bool // the pass has met a segment within the shortest retention, so later ones stay too
-	markedCount              int
-	damageErr                error
-	coldErrors, lockedErrors errorCount
-	refusalsInARow           int // the deletions that were refused or left out since the last one that succeeded
+	pinnedUpTo, neededFrom         int64
+	reachedUnexpired               bool // the pass has met a segment within the shortest retention, so later ones stay too
+	markedObjectCount              int
+	damageErr                      error
+	coldObjectErrors, lockedErrors errorCount
+	refusedDeletesInARow           int // the deletions that were refused or left out since the last one that succeeded
 }
 
 func (s *session) expire(ctx context.Context) error {
@@ -53,13 +53,13 @@ func (s *session) expire(ctx context.Context) error {
 	defer cancel()
 	p := &expiryPass{session: s, neededFrom: archive.End, oldestRestorableTime: s.restoreWindowStart()}
 	var listed bool
-	err := s.withInventory(func(k *inventory, l archive.Log) {
+	err := s.withInventory(func(k *bucketInventory, l archive.Log) {
 		p.epochHistory, p.logFileSize, listed = l.History, l.FileSize, !k.listedAt.IsZero()
 	})
 	if err != nil || !listed {
 		return errLogChanged
 	}
-	if p.topicRetentions.retentions, err = s.currentRetentions(ctx); err != nil { // The pointWriter reports it.
+	if p.topicRetentions.retentions, err = s.currentRetentions(ctx); err != nil { // The restorePointWriter reports it.
 		return errLogChanged
 	}
 	p.shortestRetention, _ = p.topicRetentions.shortestAndLongest()
@@ -67,9 +67,9 @@ func (s *session) expire(ctx context.Context) error {
 		return errLogChanged
 	}
 	if err == nil {
-		p.coldErrors.addCold(p.nonSegmentObjects)
-		s.setWarning(coldInExpiry, p.coldErrors)
-		p.warnOfLocked()
+		p.coldObjectErrors.addColdObjects(p.nonSegmentObjects)
+		s.setWarning(coldInExpiry, p.coldObjectErrors)
+		p.warnOfLockedObjects()
 	}
 	return cmp.Or(err, p.damageErr)
 }
@@ -81,12 +81,12 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 	}
 	if !p.nonSegmentObjects.Leads(p.epoch) {
 		// The status is made from the inventory, which an idle master would otherwise not refresh.
-		return p.withInventory(func(k *inventory, _ archive.Log) { k.listedAt = time.Time{} })
+		return p.withInventory(func(k *bucketInventory, _ archive.Log) { k.listedAt = time.Time{} })
 	}
 	p.topicRetentions, err = p.addWindowRetentions(ctx, p.topicRetentions.retentions,
 		p.nonSegmentObjects.Contents, p.epochHistory)
 	if errors.Is(err, bucket.ErrCold) {
-		p.coldErrors.add(err)
+		p.coldObjectErrors.add(err)
 	} else if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 	p.nonSegmentObjects.Names = slices.DeleteFunc(p.nonSegmentObjects.Names, func(n archive.Name) bool {
 		switch n.Kind {
 		case archive.KindTail:
-			p.tails = append(p.tails, n)
+			p.tailObjects = append(p.tailObjects, n)
 		case archive.KindPin:
 			if archive.Holds(n, nowMillis()) {
 				p.pinnedUpTo = max(p.pinnedUpTo, n.To)
@@ -105,7 +105,7 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 		case archive.KindPoint:
 			p.neededFrom = min(p.neededFrom, n.From)
 		default:
-			p.markedCount += len(p.nonSegmentObjects.Marked[n])
+			p.markedObjectCount += len(p.nonSegmentObjects.Marked[n])
 		}
 		return n.Kind == archive.KindTail
 	})
@@ -124,10 +124,10 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 
 // tailsAfter returns the tails that end beyond an offset.
 func (p *expiryPass) tailsAfter(offset int64) []archive.Name {
-	i, _ := slices.BinarySearchFunc(p.tails, offset, func(n archive.Name, offset int64) int {
+	i, _ := slices.BinarySearchFunc(p.tailObjects, offset, func(n archive.Name, offset int64) int {
 		return cmp.Or(cmp.Compare(n.To, offset), -1)
 	})
-	return p.tails[i:]
+	return p.tailObjects[i:]
 }
 
 // nextCandidateOffset returns the first offset, from a given one on, after which an object may be unneeded.
@@ -158,7 +158,7 @@ func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err
 		return n.To <= to
 	})
 	if err == nil && from < p.neededFrom {
-		l.Beside, err = p.listNeighbours(ctx, archive.Range{From: from, To: to})
+		l.Beside, err = p.listAdjacentObjects(ctx, archive.Range{From: from, To: to})
 	}
 	if err != nil {
 		return 0, err
@@ -168,7 +168,7 @@ func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err
 			archive.Range{From: from, To: min(to, p.neededFrom)}, p.oldestRestorableTime)
 	}
 	l.TrustColdIndexes() // Their ranges are not cached, so the next pass reads these indexes again.
-	p.coldErrors.addCold(l)
+	p.coldObjectErrors.addColdObjects(l)
 	tails := p.tailsAfter(from)
 	for _, n := range tails[:len(tails)-len(p.tailsAfter(to))] {
 		l.Names, l.Sizes[n] = append(l.Names, n), p.nonSegmentObjects.Sizes[n]
@@ -176,8 +176,8 @@ func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err
 	return to, p.markAndDelete(ctx, l, func(n archive.Name) bool { _, has := l.Sizes[n]; return has })
 }
 
-// listNeighbours returns the packs and indexes that end outside a range, and in its first or its last file.
-func (p *expiryPass) listNeighbours(ctx context.Context, ends archive.Range) (names []archive.Name, err error) {
+// listAdjacentObjects returns the packs and indexes that end outside a range, and in its first or its last file.
+func (p *expiryPass) listAdjacentObjects(ctx context.Context, ends archive.Range) (names []archive.Name, err error) {
 	for _, kind := range []archive.Kind{archive.KindIndex, archive.KindPack} {
 		err = p.archive.List(ctx, kind, ends.From-ends.From%p.logFileSize, func(n archive.Name, _ int64) bool {
 			near := n.From/p.logFileSize <= ends.To/p.logFileSize
@@ -258,7 +258,7 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 	other := func(n archive.Name) bool { return !test(n) }
 	// The oldest objects go first, as their locks end first.
 	slices.SortStableFunc(remove, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
-	p.refusalsInARow = 0
+	p.refusedDeletesInARow = 0
 	remove = slices.DeleteFunc(remove, func(n archive.Name) bool {
 		return other(n) || n.Kind == archive.KindPack && !p.deletablePacks[n]
 	})
@@ -276,10 +276,10 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 		}
 	}
 	mark = slices.DeleteFunc(mark, other)
-	if mark = mark[:min(len(mark), max(maxMarked-p.markedCount, 0))]; len(mark) == 0 {
+	if mark = mark[:min(len(mark), max(maxMarked-p.markedObjectCount, 0))]; len(mark) == 0 {
 		return nil
 	}
-	p.markedCount += len(mark)
+	p.markedObjectCount += len(mark)
 	_, size, err := p.archive.Write(ctx, archive.Name{Kind: archive.KindMark, Epoch: p.epoch, Time: nowMillis()},
 		object.EncodeMark(mark))
 	if err == nil {

@@ -13,16 +13,16 @@ import (
 // listingMaxAge is how long a listing of the bucket is valid. Package archive allows six hours.
 const listingMaxAge = 5 * time.Hour
 
-// inventory is a node's last listing of the bucket, and its uploads since. It has the epochs, the gaps, the newest
+// bucketInventory is a node's last listing of the bucket, and its uploads since. It has the epochs, the gaps, the newest
 // restore point, and the objects that cover the local log.
-type inventory struct {
+type bucketInventory struct {
 	archive.Contents
 	// listedAt is when the listing began, and zero if another one is needed.
 	listedAt time.Time
 	// maxAge is how long the listing is valid.
 	maxAge time.Duration
-	// archivedHistory is the history of the newest epoch object that is not beyond the node's own history.
-	archivedHistory epochs.History
+	// archivedEpochs is the history of the newest epoch object that is not beyond the node's own history.
+	archivedEpochs epochs.History
 	// uploadedDuringListing has the uploads that a running listing may miss. It is nil while no listing runs.
 	uploadedDuringListing []uploadedObject
 }
@@ -33,10 +33,10 @@ type uploadedObject struct {
 	packs []archive.Pack
 }
 
-func (k *inventory) isFresh() bool { return time.Since(k.listedAt) < k.maxAge }
+func (k *bucketInventory) isFresh() bool { return time.Since(k.listedAt) < k.maxAge }
 
 // add enters an object and forgets those that it replaces, so memory grows with the local log and not with the archive.
-func (k *inventory) add(c uploadedObject) {
+func (k *bucketInventory) add(c uploadedObject) {
 	if k.uploadedDuringListing != nil {
 		k.uploadedDuringListing = append(k.uploadedDuringListing, c)
 	}
@@ -92,8 +92,8 @@ func filterMarkedNames(
 	return kept
 }
 
-// listKind lists all objects of a kind.
-func (s *session) listKind(ctx context.Context, kind archive.Kind) (names []archive.Name, err error) {
+// listObjects lists all objects of a kind.
+func (s *session) listObjects(ctx context.Context, kind archive.Kind) (names []archive.Name, err error) {
 	err = s.archive.List(ctx, kind, remote.Everything, func(n archive.Name, _ int64) bool {
 		names = append(names, n)
 		return true
@@ -105,7 +105,7 @@ func (s *session) listKind(ctx context.Context, kind archive.Kind) (names []arch
 func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err error) {
 	began := time.Now()
 	var log archive.Log
-	err = s.withInventory(func(k *inventory, l archive.Log) { log, k.uploadedDuringListing = l, []uploadedObject{} })
+	err = s.withInventory(func(k *bucketInventory, l archive.Log) { log, k.uploadedDuringListing = l, []uploadedObject{} })
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 		return nil, err
 	}
 	if s.isMaster() { // The status also shows the gaps before the listed range.
-		gaps, err := s.listKind(ctx, archive.KindGap)
+		gaps, err := s.listObjects(ctx, archive.KindGap)
 		if err != nil {
 			return nil, err
 		}
@@ -140,13 +140,13 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 			damagedMarker = err
 		}
 	}
-	cold.addCold(listing)
+	cold.addColdObjects(listing)
 	s.setWarning(coldInListing, cold)
-	return damagedMarker, s.withInventory(func(k *inventory, _ archive.Log) {
+	return damagedMarker, s.withInventory(func(k *bucketInventory, _ archive.Log) {
 		missed := k.uploadedDuringListing
-		*k = inventory{
+		*k = bucketInventory{
 			Contents: listing.Contents, listedAt: began, maxAge: s.opts.toRealTime(listingMaxAge),
-			archivedHistory: announced,
+			archivedEpochs: announced,
 		}
 		for _, c := range missed {
 			k.add(c)
@@ -157,7 +157,7 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 // readArchivedHistory returns the history of an epoch, or else of the highest one before it. It is nil if there is none
 // that can be read, and the count then has the cold objects.
 func (s *session) readArchivedHistory(ctx context.Context, own epochs.Key) (epochs.History, errorCount, error) {
-	epochs, err := s.listKind(ctx, archive.KindEpoch)
+	epochs, err := s.listObjects(ctx, archive.KindEpoch)
 	if err != nil || len(epochs) == 0 {
 		return nil, errorCount{}, err
 	}

@@ -49,7 +49,7 @@ func (t *errorCount) add(err error) {
 	t.firstErr, t.count = cmp.Or(t.firstErr, errdefs.As(err)), t.count+1
 }
 
-func (t *errorCount) addCold(l remote.Listing) {
+func (t *errorCount) addColdObjects(l remote.Listing) {
 	for n, err := range l.Damaged {
 		if l.IsCold(n) {
 			t.add(err)
@@ -85,15 +85,15 @@ func (f *statusData) warningsToProto() (all []*storagev1.ArchiveFailure) {
 // delete removes an object unless the bucket has locked it. A locked object stays unneeded, so later passes try again.
 func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) error {
 	var err error = bucket.ErrLocked
-	if p.refusalsInARow < maxRefusals || p.refusalsInARow%maxRefusals == 0 {
+	if p.refusedDeletesInARow < maxRefusals || p.refusedDeletesInARow%maxRefusals == 0 {
 		err = p.archive.Delete(ctx, n)
 	}
 	switch {
 	case err == nil:
-		p.refusalsInARow = 0
+		p.refusedDeletesInARow = 0
 		p.subtractSize(n, size)
 	case errors.Is(err, bucket.ErrLocked):
-		p.refusalsInARow++
+		p.refusedDeletesInARow++
 		p.lockedErrors.add(err)
 	default:
 		return err
@@ -101,8 +101,8 @@ func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) err
 	return nil
 }
 
-// warnOfLocked keeps the warning of an earlier pass until the locked objects have been tried again.
-func (p *expiryPass) warnOfLocked() {
+// warnOfLockedObjects keeps the warning of an earlier pass until the locked objects have been tried again.
+func (p *expiryPass) warnOfLockedObjects() {
 	if p.lockedErrors.count > 0 {
 		p.lockedObjectSeenAt = time.Now()
 	} else if time.Since(p.lockedObjectSeenAt) < p.opts.toRealTime(lockedWarningTTL) {
@@ -130,15 +130,15 @@ func (s *session) readEpochHistory(
 	return nil, cold, nil
 }
 
-// coldEpochCopier is the task that copies the master's epoch object when it has turned cold. That object is as old as
+// coldEpochObjectCopier is the task that copies the master's epoch object when it has turned cold. That object is as old as
 // the master's start, and both the next master and a restore of the latest state need it.
-type coldEpochCopier struct {
+type coldEpochObjectCopier struct {
 	*session
 	// restorePointTime is the time of the newest restore point when the object was last read.
 	restorePointTime, readAt, copiedAt time.Time
 }
 
-func (e *coldEpochCopier) step(ctx context.Context) error {
+func (e *coldEpochObjectCopier) step(ctx context.Context) error {
 	if time.Since(e.readAt) < masterCheckIntervals*e.opts.UploadInterval {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (e *coldEpochCopier) step(ctx context.Context) error {
 	}
 	var own []archive.Name
 	var history epochs.History
-	err := e.withInventory(func(k *inventory, l archive.Log) {
+	err := e.withInventory(func(k *bucketInventory, l archive.Log) {
 		history = l.History
 		for _, n := range k.Names {
 			if n.Kind == archive.KindEpoch && n.Epoch == e.epoch {

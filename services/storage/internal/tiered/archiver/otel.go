@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 )
 
-// instrument makes the instruments of this package, and has the bucket count its failures.
-func (a *Archiver) instrument() error {
+// registerMetrics makes the instruments of this package, and has the bucket count its failures.
+func (a *Archiver) registerMetrics() error {
 	set, b := instrument.New(a.opts.Meter), &failureCountingBucket{Bucket: a.opts.Bucket}
 	a.opts.Bucket = b
 	set.Total("storage.archive.failed_requests", "{request}", "Requests to the archive that have failed.", b.failureCount.Load)

@@ -41,7 +41,7 @@ func (p *parentPinner) step(ctx context.Context) error {
 	}
 	// A group that cannot write its own archive pins nothing: it is a restore drill, or reports that failure.
 	var begun, restored bool
-	err := p.withInventory(func(k *inventory, l archive.Log) {
+	err := p.withInventory(func(k *bucketInventory, l archive.Log) {
 		begun, restored = k.archiveStartTime() != 0, l.First > 0
 	})
 	if err != nil || !restored {
@@ -70,8 +70,8 @@ func (p *parentPinner) longestRetention(ctx context.Context) int64 {
 		return archive.End
 	}
 	var history epochs.History
-	points, err := p.listKind(ctx, archive.KindPoint)
-	if cmp.Or(err, p.withInventory(func(_ *inventory, l archive.Log) { history = l.History })) != nil {
+	points, err := p.listObjects(ctx, archive.KindPoint)
+	if cmp.Or(err, p.withInventory(func(_ *bucketInventory, l archive.Log) { history = l.History })) != nil {
 		return archive.End
 	}
 	topics, err := p.addWindowRetentions(ctx, present, archive.Contents{Names: points}, history)

@@ -29,24 +29,24 @@ const (
 // suspectRanges are ranges of the log in which the archive may have wrong bytes. Each lies in one file, and divides no
 // valid record.
 type suspectRanges struct {
-	mu     sync.Mutex
-	ranges []archive.Range
-	urgent bool // a repair has added a range
+	mu             sync.Mutex
+	ranges         []archive.Range
+	hasUrgentRange bool // a repair has added a range
 }
 
 func (d *suspectRanges) add(urgent bool, ranges ...archive.Range) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ranges = append(d.ranges, ranges[:min(len(ranges), maxSuspectRanges-len(d.ranges))]...)
-	d.urgent = d.urgent || urgent
+	d.hasUrgentRange = d.hasUrgentRange || urgent
 }
 
 // take removes and returns all ranges, if they are due or urgent.
 func (d *suspectRanges) take(due bool) (ranges []archive.Range) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if due || d.urgent {
-		ranges, d.ranges, d.urgent = d.ranges, nil, false
+	if due || d.hasUrgentRange {
+		ranges, d.ranges, d.hasUrgentRange = d.ranges, nil, false
 	}
 	slices.SortFunc(ranges, func(a, b archive.Range) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
@@ -54,9 +54,9 @@ func (d *suspectRanges) take(due bool) (ranges []archive.Range) {
 	return slices.Compact(ranges)
 }
 
-// Repaired says that complete records within one file of the log have been repaired. The master then compares the
+// OnLogRepaired says that complete records within one file of the log have been repaired. The master then compares the
 // archive with them, and uploads again what differs. The call does not wait.
-func (a *Archiver) Repaired(from, to int64) {
+func (a *Archiver) OnLogRepaired(from, to int64) {
 	a.suspectRanges.add(true, archive.Range{From: from, To: to})
 	if s := a.session.Load(); s != nil {
 		s.wakeSegmentWriter.Send()
@@ -97,7 +97,7 @@ func (r *logReader) Mend(local object.Stretch) error {
 func (s *session) listObjectsCovering(ctx context.Context, r archive.Range) (archive.Cover, error) {
 	var names []archive.Name
 	var log archive.Log
-	err := s.withInventory(func(_ *inventory, l archive.Log) { log = l })
+	err := s.withInventory(func(_ *bucketInventory, l archive.Log) { log = l })
 	for _, kind := range []archive.Kind{archive.KindTail, archive.KindIndex} {
 		if err != nil {
 			return nil, err
@@ -125,7 +125,7 @@ func (p *segmentWriter) repairArchive(ctx context.Context) {
 	m := &p.repairs
 	var ready bool
 	var log archive.Log
-	_ = p.withInventory(func(k *inventory, l archive.Log) { // If the session has ended, the next one repairs.
+	_ = p.withInventory(func(k *bucketInventory, l archive.Log) { // If the session has ended, the next one repairs.
 		log, ready = l, k.archiveStartTime() != 0 && l.Readable >= l.History.Last().Start
 	})
 	if !ready || p.stopping {
@@ -155,14 +155,14 @@ func (p *segmentWriter) repairArchive(ctx context.Context) {
 	}
 	m.notBefore = time.Now().Add(m.pause)
 	if ctx.Err() == nil && !errors.Is(err, errLogChanged) {
-		p.reportTask(taskRepair, err)
+		p.recordTaskResult(taskRepair, err)
 	}
 }
 
 // findSuspectsInIndexes adds the damaged ranges that the archive's indexes show within the local log.
 func (p *segmentWriter) findSuspectsInIndexes(ctx context.Context) {
 	var ranges []archive.Range
-	_ = p.withInventory(func(k *inventory, l archive.Log) { // The next session does the same.
+	_ = p.withInventory(func(k *bucketInventory, l archive.Log) { // The next session does the same.
 		for _, index := range archive.CoverOf(l.History, k.Names, archive.KindIndex) {
 			for _, pack := range k.Packs[index.Object] {
 				for _, r := range pack.NoRecords {
@@ -179,8 +179,8 @@ func (p *segmentWriter) findSuspectsInIndexes(ctx context.Context) {
 	})...)
 }
 
-// readRepaired returns a range of the log, with damaged records replaced by valid copies where there are any.
-func (p *segmentWriter) readRepaired(ctx context.Context, r archive.Range) (object.Stretch, error) {
+// readWithValidCopies returns a range of the log, with damaged records replaced by valid copies where there are any.
+func (p *segmentWriter) readWithValidCopies(ctx context.Context, r archive.Range) (object.Stretch, error) {
 	log := &logReader{session: p.session, ctx: ctx, offset: r.From}
 	local := object.Stretch{From: r.From, Data: make([]byte, r.To-r.From)}
 	if _, err := io.ReadFull(log, local.Data); err != nil {
@@ -191,7 +191,7 @@ func (p *segmentWriter) readRepaired(ctx context.Context, r archive.Range) (obje
 
 // repairRange uploads the objects again that differ from the valid records of a range.
 func (p *segmentWriter) repairRange(ctx context.Context, r archive.Range) error {
-	best, err := p.readRepaired(ctx, r)
+	best, err := p.readWithValidCopies(ctx, r)
 	if err != nil || slices.Contains(best.Damage(), r) {
 		return err
 	}
@@ -226,7 +226,7 @@ func (p *segmentWriter) uploadAgain(ctx context.Context, piece archive.Piece) er
 	n.Range, n.Time = piece.Range, max(nowMillis(), n.Time+1)
 	p.opts.Log.InfoContext(ctx, "repaired records are archived again", "kind", n.Kind, "from", n.From, "to", n.To)
 	if n.Kind == archive.KindTail {
-		tail, err := p.readRepaired(ctx, n.Range)
+		tail, err := p.readWithValidCopies(ctx, n.Range)
 		if err != nil {
 			return err
 		}

@@ -65,7 +65,7 @@ func TestARepairReachesTheArchive(t *testing.T) {
 			inWorld(t, func(w *world) {
 				m := w.newMaster().put(tc.records).flip(tc.at).start()
 				elapse(5 * time.Minute)
-				m.flip(tc.at).Repaired(recordSize, 2*recordSize)
+				m.flip(tc.at).OnLogRepaired(recordSize, 2*recordSize)
 				elapse(time.Millisecond)
 				w.restores(m, 0)
 				m.well()

@@ -22,8 +22,8 @@ const (
 	tablesTimeout = time.Minute
 )
 
-// pointWriter is the task that takes and uploads restore points.
-type pointWriter struct {
+// restorePointWriter is the task that takes and uploads restore points.
+type restorePointWriter struct {
 	*session
 	// lastPoint is the newest restore point, with the versions of its tables. pendingBody is nil after its upload.
 	lastPoint         archive.Name
@@ -36,7 +36,7 @@ type pointWriter struct {
 	failingSince         time.Time // since when no point can be taken
 }
 
-func (p *pointWriter) step(ctx context.Context) error {
+func (p *restorePointWriter) step(ctx context.Context) error {
 	if p.pendingBody != nil {
 		return p.uploadIfLogArchived(ctx)
 	}
@@ -59,11 +59,11 @@ func (p *pointWriter) step(ctx context.Context) error {
 	return p.uploadIfLogArchived(ctx)
 }
 
-func (p *pointWriter) buildPointIfDue(ctx context.Context) error {
+func (p *restorePointWriter) buildPointIfDue(ctx context.Context) error {
 	age := time.Duration(nowMillis()-p.lastPoint.Time) * time.Millisecond
 	var listed, hasPoint bool
 	var log archive.Range
-	err := p.withInventory(func(k *inventory, l archive.Log) {
+	err := p.withInventory(func(k *bucketInventory, l archive.Log) {
 		listed, log = !k.listedAt.IsZero(), archive.Range{From: max(l.First, k.Floor(l)), To: l.Readable}
 		hasPoint = len(k.Points(l.History)) > 0 // The bucket may have been emptied.
 	})
@@ -78,14 +78,14 @@ func (p *pointWriter) buildPointIfDue(ctx context.Context) error {
 		return err
 	}
 	changed := log != p.lastPoint.Range || v.Offsets != p.lastPointVersions.Offsets ||
-		v.AckProgress != p.lastPointVersions.AckProgress
+		v.AckProgressVersion != p.lastPointVersions.AckProgressVersion
 	urgent := v.TopicsAndGroups != p.lastPointVersions.TopicsAndGroups || v.Accounts != p.lastPointVersions.Accounts ||
 		v.GroupStartsVersion != p.lastPointVersions.GroupStartsVersion
 	if p.lastPoint.Kind != "" && hasPoint && !urgent &&
 		(!changed || age.Abs() < min(pointInterval, 6*p.opts.UploadInterval)) {
 		return nil
 	}
-	src := &pointBuilder{pointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}
+	src := &restorePointBuilder{restorePointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}
 	n := archive.TakePoint(p.epoch, src)
 	if src.err != nil {
 		return src.err
@@ -107,9 +107,9 @@ func (s *session) tableVersions(ctx context.Context) (TableVersions, error) {
 	return v, nil
 }
 
-func (p *pointWriter) uploadIfLogArchived(ctx context.Context) error {
+func (p *restorePointWriter) uploadIfLogArchived(ctx context.Context) error {
 	var covered bool
-	err := p.withInventory(func(k *inventory, l archive.Log) {
+	err := p.withInventory(func(k *bucketInventory, l archive.Log) {
 		covered = k.isFresh() && k.MayWrite(l, p.lastPoint)
 		first := l.First
 		if l.First = p.lastPoint.From; !covered && k.isFresh() && !k.MayRemove(l, first) {
@@ -127,19 +127,19 @@ func (p *pointWriter) uploadIfLogArchived(ctx context.Context) error {
 	return nil
 }
 
-// pointBuilder fills a restore point for [archive.TakePoint], and keeps the first error.
-type pointBuilder struct {
-	*pointWriter
+// restorePointBuilder fills a restore point for [archive.TakePoint], and keeps the first error.
+type restorePointBuilder struct {
+	*restorePointWriter
 	ctx             context.Context //nolint:containedctx // archive.Source has no place for it
 	currentVersions TableVersions
 	point           object.Point
 	err             error
 }
 
-func (s *pointBuilder) First() (first int64) {
+func (s *restorePointBuilder) First() (first int64) {
 	var local int64
 	var floor archive.Name
-	s.err = s.withInventory(func(k *inventory, l archive.Log) {
+	s.err = s.withInventory(func(k *bucketInventory, l archive.Log) {
 		local, first, s.point.FileSize = l.First, max(l.First, k.Floor(l)), l.FileSize
 		for _, n := range k.Points(l.History) {
 			s.point.Notes.Previous = cmp.Or(s.point.Notes.Previous, n.Time)
@@ -161,7 +161,7 @@ func (s *pointBuilder) First() (first int64) {
 
 // findQueueStarts returns where the queues start at the first offset of a restore point. If the node has older files,
 // the earlier point with that offset spares it a search in every queue.
-func (s *pointBuilder) findQueueStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
+func (s *restorePointBuilder) findQueueStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
 	if first > local {
 		if point, err := s.archive.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {
 			return point.Starts, err
@@ -175,17 +175,17 @@ func (s *pointBuilder) findQueueStarts(first, local int64, earlier archive.Name)
 	return starts, nil
 }
 
-func (s *pointBuilder) SaveOffsets() {
+func (s *restorePointBuilder) SaveOffsets() {
 	s.point.Notes.OffsetsTime, s.point.Notes.Keep = nowMillis(), s.retentions.Load().defaultMillis
 	s.exportTables(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
 }
 
-func (s *pointBuilder) Readable() (readable int64) {
-	s.err = cmp.Or(s.err, s.withInventory(func(_ *inventory, l archive.Log) { readable = l.Readable }))
+func (s *restorePointBuilder) Readable() (readable int64) {
+	s.err = cmp.Or(s.err, s.withInventory(func(_ *bucketInventory, l archive.Log) { readable = l.Readable }))
 	return readable
 }
 
-func (s *pointBuilder) SaveTables() {
+func (s *restorePointBuilder) SaveTables() {
 	s.exportTables(configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
 	switch {
 	case s.err != nil, s.currentVersions.Accounts == "":
@@ -198,9 +198,9 @@ func (s *pointBuilder) SaveTables() {
 	}
 }
 
-func (s *pointBuilder) Now() int64 { return nowMillis() }
+func (s *restorePointBuilder) Now() int64 { return nowMillis() }
 
-func (s *pointBuilder) exportTables(kinds ...configsyncv1.Kind) {
+func (s *restorePointBuilder) exportTables(kinds ...configsyncv1.Kind) {
 	if s.err != nil {
 		return
 	}

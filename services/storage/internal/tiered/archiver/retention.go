@@ -125,8 +125,8 @@ func (s *session) bestEffortRetentions(ctx context.Context, wait time.Duration) 
 	return r, true
 }
 
-// followRetentions keeps [Archiver.IsPastAllRetentions] current until ctx ends. The pointWriter reports failures.
-func (s *session) followRetentions(ctx context.Context) {
+// runRetentionRefresh keeps [Archiver.IsPastAllRetentions] current until ctx ends. The restorePointWriter reports failures.
+func (s *session) runRetentionRefresh(ctx context.Context) {
 	retry := backoff.Backoff{Min: s.opts.UploadInterval, Max: max(s.opts.UploadInterval, time.Minute)}
 	for ctx.Err() == nil {
 		if _, ok := s.bestEffortRetentions(ctx, tablesTimeout); ok {
@@ -159,7 +159,7 @@ func (r *retainedRanges) prune(own map[string]int64, now int64) {
 	r.all = slices.DeleteFunc(r.all, func(x retainedRange) bool { return x.untilMillis <= now })
 }
 
-func (r *retainedRanges) positionAfter(offset int64) int {
+func (r *retainedRanges) indexAfter(offset int64) int {
 	i, _ := slices.BinarySearchFunc(r.all, offset, func(x retainedRange, offset int64) int {
 		return cmp.Or(cmp.Compare(x.To, offset), -1)
 	})
@@ -168,7 +168,7 @@ func (r *retainedRanges) positionAfter(offset int64) int {
 
 // firstUnretained returns the first offset, from a given one on, right after which objects may be unneeded.
 func (r *retainedRanges) firstUnretained(offset int64) int64 {
-	for i := r.positionAfter(offset); i < len(r.all) && r.all[i].From <= offset; i++ {
+	for i := r.indexAfter(offset); i < len(r.all) && r.all[i].From <= offset; i++ {
 		offset = r.all[i].To
 	}
 	return offset
@@ -202,7 +202,7 @@ func (r *retainedRanges) addListing(c archive.Contents, ends archive.Range, now 
 			x.To = ends.To
 		}
 		if to <= ends.To && x.untilMillis > now && r.firstUnretained(x.From) < x.To {
-			r.all = slices.Insert(r.all, r.positionAfter(x.To), x)
+			r.all = slices.Insert(r.all, r.indexAfter(x.To), x)
 		}
 	}
 }

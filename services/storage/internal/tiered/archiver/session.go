@@ -34,14 +34,14 @@ type session struct {
 	startedAt   time.Time
 
 	wakeUpload, wakeSegmentWriter, wakePointWriter syncx.Wakeup
-	pacer                                          pacer
+	pacer                                          backlogPacer
 	retainedRanges                                 retainedRanges // only expiry uses them
 	expiryRecord                                   expiryRecord   // only expiry uses it
-	pointRetentions                                pointRetentions
+	pointRetentions                                restorePointRetentions
 	lockedObjectSeenAt                             time.Time // when expiry has last met a locked object
 
 	mu                  sync.Mutex // guards the following, and is never held during a request
-	inventory           inventory
+	inventory           bucketInventory
 	removalTargetOffset int64 // retention waits for the archive up to this offset; 0: it does not
 	highestReadable     int64
 	statusData
@@ -51,7 +51,7 @@ type session struct {
 
 // statusData is the part of a session that the status shows.
 type statusData struct {
-	progress progress
+	progress uploadProgress
 	size     archiveSize
 	failures [tasks]failure
 	warnings [warningKinds]failure
@@ -67,8 +67,8 @@ func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 		Archiver: a, archive: objects, logID: st.Log.History[0].ID, writtenMark: st.Written, startedAt: time.Now(),
 		firstEpoch: st.Log.History[0].Key(),
 		wakeUpload: syncx.NewWakeup(), wakeSegmentWriter: syncx.NewWakeup(), wakePointWriter: syncx.NewWakeup(),
-		pacer:           pacer{rate: a.opts.BacklogRate, readable: st.Log.Readable},
-		pointRetentions: pointRetentions{lock: syncx.NewLock(), newestPointTimes: map[topicRetention]int64{}},
+		pacer:           backlogPacer{rate: a.opts.BacklogBytesPerSecond, readable: st.Log.Readable},
+		pointRetentions: restorePointRetentions{lock: syncx.NewLock(), newestPointTimes: map[topicRetention]int64{}},
 	}
 	s.size.uploadsCountedSince = s.startedAt.UnixMilli()
 	s.publishedStatus.Store(&statusData{})
@@ -101,9 +101,9 @@ func (s *session) run(ctx context.Context) {
 	if s.isMaster() {
 		start(taskUpload, s.wakeUpload, (&uploader{session: s, lastReadable: s.pacer.readable}).step)
 		start(taskPack, s.wakeSegmentWriter, (&segmentWriter{session: s}).step)
-		start(taskPoint, s.wakePointWriter, (&pointWriter{session: s}).step)
+		start(taskPoint, s.wakePointWriter, (&restorePointWriter{session: s}).step)
 		start(taskSize, nil, s.measureSize)
-		start(taskEpoch, nil, (&coldEpochCopier{session: s, readAt: time.Now()}).step)
+		start(taskEpoch, nil, (&coldEpochObjectCopier{session: s, readAt: time.Now()}).step)
 		running.Go(func() { s.watchDivergentMasters(ctx) })
 		running.Go(func() {
 			retry := backoff.Backoff{Min: s.opts.toRealTime(time.Minute), Max: s.opts.toRealTime(time.Hour)}
@@ -113,9 +113,9 @@ func (s *session) run(ctx context.Context) {
 		})
 	} else {
 		pause := backoff.Backoff{Min: s.opts.UploadInterval, Max: time.Hour}
-		start(taskUpload, nil, (&slavePoller{session: s, pause: pause}).step)
+		start(taskUpload, nil, (&slaveBucketPoller{session: s, pause: pause}).step)
 	}
-	running.Go(func() { s.followRetentions(ctx) })
+	running.Go(func() { s.runRetentionRefresh(ctx) })
 	if s.opts.ParentFinder != nil {
 		retry := backoff.Backoff{Min: s.opts.UploadInterval, Max: 10 * time.Minute}
 		running.Go(func() { s.runTask(ctx, taskParents, pinEvery, retry, nil, (&parentPinner{session: s}).step) })
@@ -154,7 +154,7 @@ func (s *session) runTask(
 		switch err := step(ctx); {
 		case ctx.Err() != nil:
 		case err == nil:
-			s.reportTask(t, nil)
+			s.recordTaskResult(t, nil)
 			retry.Reset()
 			select {
 			case <-next:
@@ -164,7 +164,7 @@ func (s *session) runTask(
 		case errors.Is(err, errLogChanged):
 			retry.Wait(ctx)
 		default:
-			s.reportTask(t, err)
+			s.recordTaskResult(t, err)
 			retry.Wait(ctx)
 		}
 	}
@@ -172,7 +172,7 @@ func (s *session) runTask(
 
 // withInventory calls f under the lock with the inventory and the log. The log is read under the lock too, because an
 // older Readable would not reach the newest restore point, which would then be ignored.
-func (s *session) withInventory(f func(k *inventory, l archive.Log)) error {
+func (s *session) withInventory(f func(k *bucketInventory, l archive.Log)) error {
 	s.mu.Lock()
 	defer s.publishAndUnlock()
 	st := s.opts.Node.State()
@@ -183,7 +183,7 @@ func (s *session) withInventory(f func(k *inventory, l archive.Log)) error {
 		s.highestReadable = max(s.highestReadable, st.Log.Readable)
 		st.Log.Readable = s.highestReadable
 	}
-	st.Log.History = withEmptyEpochs(st.Log.History, s.inventory.archivedHistory)
+	st.Log.History = withEmptyEpochs(st.Log.History, s.inventory.archivedEpochs)
 	if s.opts.ArchivedRange != nil {
 		s.inventory.Had = s.opts.ArchivedRange.Archived()
 	}
@@ -193,7 +193,7 @@ func (s *session) withInventory(f func(k *inventory, l archive.Log)) error {
 
 // dueUploads returns the objects that must be uploaded now. There are none without a fresh listing.
 func (s *session) dueUploads() (due []archive.Name, err error) {
-	err = s.withInventory(func(k *inventory, l archive.Log) {
+	err = s.withInventory(func(k *bucketInventory, l archive.Log) {
 		if k.isFresh() {
 			due = k.Uploads(l, nowMillis())
 		}
@@ -211,7 +211,7 @@ func (s *session) uploadObject(ctx context.Context, n archive.Name, body []byte)
 }
 
 func (s *session) recordUpload(c uploadedObject, size int64) error {
-	return s.withInventory(func(k *inventory, l archive.Log) {
+	return s.withInventory(func(k *bucketInventory, l archive.Log) {
 		k.add(c)
 		s.size.bytes += size
 		s.updateProgress(k, l)
@@ -219,7 +219,7 @@ func (s *session) recordUpload(c uploadedObject, size int64) error {
 }
 
 func (s *session) removableUpTo(first, due int64) int64 {
-	_ = s.withInventory(func(k *inventory, l archive.Log) { // An ended session lets no file be removed.
+	_ = s.withInventory(func(k *bucketInventory, l archive.Log) { // An ended session lets no file be removed.
 		if k.isFresh() && k.MayRemove(l, first+l.FileSize) {
 			files := sort.Search(int((due-first)/l.FileSize), func(i int) bool {
 				return !k.MayRemove(l, first+int64(i+1)*l.FileSize)
@@ -233,8 +233,8 @@ func (s *session) removableUpTo(first, due int64) int64 {
 	return first
 }
 
-// slavePoller is the task of a node that is not the master.
-type slavePoller struct {
+// slaveBucketPoller is the task of a node that is not the master.
+type slaveBucketPoller struct {
 	*session
 	lastRemovalTarget int64 // what retention wanted at the last listing
 	pause             backoff.Backoff
@@ -243,7 +243,7 @@ type slavePoller struct {
 
 // step lists the bucket until the archive is found, and while retention waits. The pauses grow unless more files become
 // due, so an idle group gets quiet even if its master does not archive.
-func (f *slavePoller) step(ctx context.Context) error {
+func (f *slaveBucketPoller) step(ctx context.Context) error {
 	f.mu.Lock()
 	wanted := f.removalTargetOffset
 	found := slices.ContainsFunc(f.inventory.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch })

@@ -20,7 +20,7 @@ type archiveSize struct {
 	bytes               int64
 	uploadsCountedSince int64  // objects from this time on are counted when they are written
 	lastCountedKey      string // the last name that is counted
-	measured            bool
+	isComplete          bool
 }
 
 // measureSize lists the whole archive once. It pauses between requests, as a year has millions of objects.
@@ -28,7 +28,7 @@ func (s *session) measureSize(ctx context.Context) error {
 	s.mu.Lock()
 	at := s.size
 	s.publishAndUnlock()
-	if at.measured {
+	if at.isComplete {
 		return nil
 	}
 	listed, readable := 0, s.opts.Node.State().Log.Readable
@@ -46,7 +46,7 @@ func (s *session) measureSize(ctx context.Context) error {
 		if listed++; listed%pageSize != 0 || listed < pagesWithoutPause*pageSize {
 			return true
 		}
-		s.reportTask(taskSize, nil)
+		s.recordTaskResult(taskSize, nil)
 		pause, was := idlePause, readable
 		if readable = s.opts.Node.State().Log.Readable; readable > was {
 			pause = s.opts.UploadInterval
@@ -55,7 +55,7 @@ func (s *session) measureSize(ctx context.Context) error {
 	})
 	s.mu.Lock()
 	defer s.publishAndUnlock()
-	s.size.measured = err == nil && s.size.uploadsCountedSince == at.uploadsCountedSince
+	s.size.isComplete = err == nil && s.size.uploadsCountedSince == at.uploadsCountedSince
 	return err
 }
 
@@ -63,7 +63,7 @@ func (s *session) measureSize(ctx context.Context) error {
 func (s *session) subtractSize(n archive.Name, bytes int64) {
 	s.mu.Lock()
 	defer s.publishAndUnlock()
-	if s.size.measured || n.Time >= s.size.uploadsCountedSince || n.String() <= s.size.lastCountedKey {
+	if s.size.isComplete || n.Time >= s.size.uploadsCountedSince || n.String() <= s.size.lastCountedKey {
 		s.size.bytes = max(s.size.bytes-bytes, 0)
 	}
 }

@@ -70,8 +70,8 @@ func (f failure) toProto() *storagev1.ArchiveFailure {
 	}
 }
 
-// reportTask records how a task's last step went. It logs a reason that no task has had, and the end of all failures.
-func (s *session) reportTask(t taskKind, err error) {
+// recordTaskResult records how a task's last step went. It logs a reason that no task has had, and the end of all failures.
+func (s *session) recordTaskResult(t taskKind, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
 		e = bucket.ErrUnavailable.Wrap(err)
@@ -113,15 +113,15 @@ func (s *session) checkForOtherMaster() {
 	s.progress.isNewestMaster = s.inventory.Leads(s.epoch)
 	s.publishAndUnlock()
 	if len(others) == 0 {
-		s.reportTask(taskOtherMaster, nil)
+		s.recordTaskResult(taskOtherMaster, nil)
 	} else {
-		s.reportTask(taskOtherMaster, errOtherMaster.With("epoch", s.epoch.Number).
+		s.recordTaskResult(taskOtherMaster, errOtherMaster.With("epoch", s.epoch.Number).
 			With("epoch_id", fmt.Sprintf("%016x", s.epoch.ID)).With("other_epoch", others[0].Number))
 	}
 }
 
 // archiveStartTime returns the time of the archive's first epoch object.
-func (k *inventory) archiveStartTime() int64 {
+func (k *bucketInventory) archiveStartTime() int64 {
 	var first archive.Name
 	for _, n := range k.Names {
 		// Of two objects for one epoch, the writer may know only the later one.
@@ -133,8 +133,8 @@ func (k *inventory) archiveStartTime() int64 {
 	return first.Time
 }
 
-// progress is how far a master has archived its log. The tasks measure it, so a status costs little.
-type progress struct {
+// uploadProgress is how far a master has archived its log. The tasks measure it, so a status costs little.
+type uploadProgress struct {
 	measured, isNewestMaster, restorePointPending bool
 	archivedUpTo, segmentsEnd, start              int64
 	archivedUntilTime, newestPointTime            time.Time
@@ -148,14 +148,14 @@ type readableSample struct {
 	at       time.Time
 }
 
-func (p *progress) addSample(readable int64) {
+func (p *uploadProgress) addSample(readable int64) {
 	if n := len(p.backlogSamples); n == maxSamples || n > 0 && p.backlogSamples[n-1].readable == readable {
 		p.backlogSamples = p.backlogSamples[:n-1]
 	}
 	p.backlogSamples = append(p.backlogSamples, readableSample{readable, time.Now()})
 }
 
-func (p *progress) measure(k *inventory, l archive.Log) {
+func (p *uploadProgress) measure(k *bucketInventory, l archive.Log) {
 	if k.listedAt.IsZero() {
 		return
 	}

@@ -36,8 +36,8 @@ type TableVersions struct {
 	Offsets         uint64
 	// GroupStartsVersion changes when a group gets its first offset in a topic, or is reset.
 	GroupStartsVersion uint64
-	// AckProgress stands for what the groups have finished beyond their offsets.
-	AckProgress int64
+	// AckProgressVersion stands for what the groups have finished beyond their offsets.
+	AckProgressVersion int64
 	// Accounts is empty unless the broker group keeps the accounts of its cluster, and there are some.
 	Accounts string
 	// ConfigSyncStartTime changes when the node restarts.
@@ -68,7 +68,7 @@ func (c ConfigSyncTables) Versions(ctx context.Context, epoch int64) (TableVersi
 	v := TableVersions{
 		TopicsAndGroups: [2]uint64{tables.GetTopics().GetSum(), tables.GetGroups().GetSum()},
 		Offsets:         tables.GetOffsets().GetSum(), ConfigSyncStartTime: st.GetStartedAt().AsTime().UnixNano(),
-		GroupStartsVersion: st.GetStartsSum(), AckProgress: st.GetProgressVersion(),
+		GroupStartsVersion: st.GetStartsSum(), AckProgressVersion: st.GetProgressVersion(),
 	}
 	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {
 		v.Accounts = fmt.Sprintf("%s %d %d", r.GetDocumentId(), r.GetEpoch(), r.GetCounter())

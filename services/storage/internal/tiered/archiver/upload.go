@@ -52,7 +52,7 @@ type uploader struct {
 	hasUploaded       bool
 	deletionMarkerErr error
 	buffers           buffers
-	// unreadableTails are the tails that salvageTails could not read.
+	// unreadableTails are the tails that buildSegmentFromTails could not read.
 	unreadableTails []archive.Name
 }
 
@@ -74,7 +74,7 @@ func (u *uploader) step(ctx context.Context) error {
 		}
 		if err = u.upload(ctx, n, backlog); err == nil && u.deletionMarkerErr == nil {
 			u.hasUploaded = true
-			u.reportTask(taskUpload, nil) // A backlog can make the step last for hours.
+			u.recordTaskResult(taskUpload, nil) // A backlog can make the step last for hours.
 			u.wakePointWriter.Send()
 		}
 	}
@@ -89,7 +89,7 @@ func (u *uploader) refreshInventoryIfNeeded(ctx context.Context) (backlog int64,
 	var busy, fresh, wanted bool
 	every := time.Duration(masterCheckIntervals)
 	backlog = u.lastReadable
-	err = u.withInventory(func(k *inventory, l archive.Log) {
+	err = u.withInventory(func(k *bucketInventory, l archive.Log) {
 		u.lastReadable, wanted, u.removalTargetOffset = l.Readable, u.removalTargetOffset > 0, 0
 		u.progress.addSample(l.Readable)
 		u.progress.measure(k, l)
@@ -102,7 +102,7 @@ func (u *uploader) refreshInventoryIfNeeded(ctx context.Context) (backlog int64,
 	intervals := time.Since(u.epochsCheckedAt) / u.opts.UploadInterval
 	if err == nil && (fresh && busy && intervals >= every || !busy && intervals >= idleMasterCheckIntervals) {
 		var intact bool
-		intact, err = u.checkEpochs(ctx)
+		intact, err = u.refreshEpochObjects(ctx)
 		fresh, wanted = fresh && intact, wanted || !intact
 	}
 	if err == nil && (u.deletionMarkerErr != nil || !fresh && (busy || wanted)) {
@@ -119,15 +119,15 @@ func (u *uploader) refreshInventoryIfNeeded(ctx context.Context) (backlog int64,
 	return backlog, err
 }
 
-// checkEpochs learns of other masters. It reports false if the bucket has lost what the node knows it to have.
-func (u *uploader) checkEpochs(ctx context.Context) (intact bool, err error) {
-	epochs, err := u.listKind(ctx, archive.KindEpoch)
+// refreshEpochObjects learns of other masters. It reports false if the bucket has lost what the node knows it to have.
+func (u *uploader) refreshEpochObjects(ctx context.Context) (intact bool, err error) {
+	epochs, err := u.listObjects(ctx, archive.KindEpoch)
 	if err != nil {
 		return false, err
 	}
 	u.epochsCheckedAt = time.Now()
 	intact = slices.ContainsFunc(epochs, func(n archive.Name) bool { return n.Epoch == u.epoch })
-	return intact, u.withInventory(func(k *inventory, _ archive.Log) {
+	return intact, u.withInventory(func(k *bucketInventory, _ archive.Log) {
 		k.Names = append(slices.DeleteFunc(k.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch }),
 			epochs...)
 		if !intact {
@@ -151,7 +151,7 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 	var history epochs.History
 	var emptied, ahead bool
 	seen := n
-	if err := u.withInventory(func(k *inventory, l archive.Log) {
+	if err := u.withInventory(func(k *bucketInventory, l archive.Log) {
 		if k.archiveStartTime() == 0 && u.hasUploaded { // The bucket has lost objects that were counted.
 			u.size = archiveSize{uploadsCountedSince: n.Time}
 		}
@@ -186,7 +186,7 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 func (u *uploader) salvageOrUploadGap(ctx context.Context, n archive.Name) error {
 	var start, early bool
 	var log archive.Log
-	err := u.withInventory(func(k *inventory, l archive.Log) {
+	err := u.withInventory(func(k *bucketInventory, l archive.Log) {
 		log = l
 		// Until earlier epochs are readable, their restore points are ignored, and expired segments look like a gap.
 		early = l.Readable < l.History.Last().Start
@@ -202,7 +202,7 @@ func (u *uploader) salvageOrUploadGap(ctx context.Context, n archive.Name) error
 	if err != nil || early {
 		return errLogChanged
 	}
-	if n.To, err = u.salvageTails(ctx, n, log); err != nil || n.To == n.From {
+	if n.To, err = u.buildSegmentFromTails(ctx, n, log); err != nil || n.To == n.From {
 		return err
 	}
 	if err = u.uploadObject(ctx, n, nil); err == nil && !start {
@@ -305,15 +305,15 @@ func (r *logReader) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// pacer limits the rate of reads. Each new byte of the log allows one more, so a backlog shrinks at any rate of sends.
-type pacer struct {
+// backlogPacer limits the rate of reads. Each new byte of the log allows one more, so a backlog shrinks at any rate of sends.
+type backlogPacer struct {
 	mu                     sync.Mutex
 	rate, readable, credit int64
 	nextReadAt             time.Time
 }
 
 // reserve returns how long to wait before n bytes are read.
-func (p *pacer) reserve(n, readable int64) time.Duration {
+func (p *backlogPacer) reserve(n, readable int64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.credit, p.readable = min(p.credit+max(readable-p.readable, 0), maxCredit), max(readable, p.readable)

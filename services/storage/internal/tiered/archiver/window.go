@@ -24,8 +24,8 @@ import (
 // No topic has these names. They stand for the topics without an entry in the table, and for all topics.
 const unlistedTopics, allTopics = "", "*"
 
-// pointRetentions is what a master has read of the restore points in the restore window.
-type pointRetentions struct {
+// restorePointRetentions is what a master has read of the restore points in the restore window.
+type restorePointRetentions struct {
 	lock syncx.Lock // is held during the requests
 	// scannedPoints has the restore points whose retentions are in newestPointTimes.
 	scannedPoints map[archive.Name]bool
@@ -38,15 +38,15 @@ type topicRetention struct {
 	millis int64
 }
 
-// windowRetentions are the present retentions together with the retentions of the restore window.
-type windowRetentions struct {
+// restoreWindowRetentions are the present retentions together with the retentions of the restore window.
+type restoreWindowRetentions struct {
 	*retentions
 	// longestInWindow has only the topics that are deleted, or whose retention is shorter now.
 	longestInWindow map[string]int64
 }
 
 // ofPack returns the longest retention among a pack's topics. A deleted topic keeps the one that the index records.
-func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
+func (r restoreWindowRetentions) ofPack(p archive.Pack) (longest int64) {
 	for topic, keep := range p.Topics {
 		if present, ok := r.ofExistingTopic(topic); ok {
 			keep = present
@@ -60,7 +60,7 @@ func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 }
 
 // nonDefault returns the retentions that differ from the present default.
-func (r windowRetentions) nonDefault() map[string]int64 {
+func (r restoreWindowRetentions) nonDefault() map[string]int64 {
 	all := maps.Clone(r.overrides)
 	maps.Copy(all, r.longestInWindow)
 	return all
@@ -81,9 +81,9 @@ func (s *session) restoreWindowStart() int64 {
 // After an error, the result keeps everything.
 func (s *session) addWindowRetentions(
 	ctx context.Context, present *retentions, c archive.Contents, h epochs.History,
-) (windowRetentions, error) {
-	w, result := &s.pointRetentions, windowRetentions{present, map[string]int64{}}
-	everything := windowRetentions{present, map[string]int64{allTopics: archive.End}}
+) (restoreWindowRetentions, error) {
+	w, result := &s.pointRetentions, restoreWindowRetentions{present, map[string]int64{}}
+	everything := restoreWindowRetentions{present, map[string]int64{allTopics: archive.End}}
 	if err := w.lock.Acquire(ctx); err != nil {
 		return everything, err
 	}

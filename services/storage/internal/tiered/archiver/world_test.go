@@ -208,7 +208,7 @@ func (n *node) Versions(context.Context, int64) (TableVersions, error) {
 	}
 	return TableVersions{
 		TopicsAndGroups: [2]uint64{n.topics}, Offsets: n.offsets, GroupStartsVersion: n.starts,
-		AckProgress: n.progress, Accounts: n.accounts,
+		AckProgressVersion: n.progress, Accounts: n.accounts,
 	}, nil
 }
 

@@ -44,21 +44,21 @@ const (
 	kindSearch
 )
 
-// fetch says how to get a value. Its cost is the memory that it is expected to take, and load returns the real one.
-type fetch[T any] struct {
+// fetchSpec says how to get a value. Its cost is the memory that it is expected to take, and load returns the real one.
+type fetchSpec[T any] struct {
 	key        cacheKey
 	memoryCost int64
 	load       func(context.Context) (T, int64, error)
 }
 
 type cacheEntry struct {
-	fetch[any]
-	done       chan struct{} // closed when value and err are set
-	value      any
-	err        error
-	validUntil time.Time // the end of its lease, or of its failure
-	stateList  *list.List
-	element    *list.Element
+	fetchSpec[any]
+	done        chan struct{} // closed when value and err are set
+	value       any
+	err         error
+	validUntil  time.Time // the end of its lease, or of its failure
+	currentList *list.List
+	element     *list.Element
 }
 
 // cache runs fetches, and keeps their values within a number of bytes. An entry waits for room, runs, is leased, and is
@@ -69,7 +69,7 @@ type cache struct {
 	leaseDuration time.Duration
 
 	mu                           sync.Mutex
-	spawn                        func(func(context.Context)) // nil unless the catalogue runs
+	startGoroutine               func(func(context.Context)) // nil unless the catalogue runs
 	entries                      map[cacheKey]*cacheEntry
 	waitingForRoom, leased, idle list.List
 	inFlight                     int
@@ -77,11 +77,11 @@ type cache struct {
 	leaseTimer                   *time.Timer
 }
 
-// setSpawn begins the work of the cache, or ends it with nil.
-func (c *cache) setSpawn(spawn func(func(context.Context))) {
+// setGoroutineStarter begins the work of the cache, or ends it with nil.
+func (c *cache) setGoroutineStarter(spawn func(func(context.Context))) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.spawn = spawn; spawn != nil {
+	if c.startGoroutine = spawn; spawn != nil {
 		c.entries = map[cacheKey]*cacheEntry{}
 	} else if c.leaseTimer != nil {
 		c.leaseTimer.Stop()
@@ -89,7 +89,7 @@ func (c *cache) setSpawn(spawn func(func(context.Context))) {
 }
 
 // get returns a value, and waits for it until ctx ends. The fetch goes on after that.
-func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
+func (f fetchSpec[T]) get(ctx context.Context, c *cache) (value T, err error) {
 	e := c.getOrStartFetch(f.untyped(), false)
 	if e == nil {
 		return value, errPending
@@ -105,8 +105,8 @@ func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
 	return value, e.err
 }
 
-func (f fetch[T]) untyped() fetch[any] {
-	return fetch[any]{f.key, f.memoryCost + entryCost, func(ctx context.Context) (any, int64, error) {
+func (f fetchSpec[T]) untyped() fetchSpec[any] {
+	return fetchSpec[any]{f.key, f.memoryCost + entryCost, func(ctx context.Context) (any, int64, error) {
 		return f.load(ctx)
 	}}
 }
@@ -114,28 +114,28 @@ func (f fetch[T]) untyped() fetch[any] {
 func (e *cacheEntry) finished() bool { return syncx.IsClosed(e.done) }
 
 // getOrStartFetch returns the entry for a fetch, or nil if the cache is full. Read-ahead may use only half of it.
-func (c *cache) getOrStartFetch(f fetch[any], ahead bool) *cacheEntry {
+func (c *cache) getOrStartFetch(f fetchSpec[any], ahead bool) *cacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[f.key]; e != nil {
 		if e.err == nil || time.Now().Before(e.validUntil) {
-			if e.stateList == &c.idle {
+			if e.currentList == &c.idle {
 				c.idle.MoveToBack(e.element)
 			}
 			return e
 		}
 		c.evict(e)
 	}
-	c.schedule()
-	if c.spawn == nil || c.waitingForRoom.Len() >= maxWaiting ||
+	c.startFetchesAndEvict()
+	if c.startGoroutine == nil || c.waitingForRoom.Len() >= maxWaiting ||
 		ahead && (c.waitingForRoom.Len() > 0 || c.inFlight >= c.maxFetches/2 ||
 			c.pinnedBytes+f.memoryCost > c.maxBytes/2) {
 		return nil
 	}
-	e := &cacheEntry{fetch: f, done: make(chan struct{})}
+	e := &cacheEntry{fetchSpec: f, done: make(chan struct{})}
 	c.entries[f.key] = e
 	e.moveToList(&c.waitingForRoom)
-	c.schedule()
+	c.startFetchesAndEvict()
 	return e
 }
 
@@ -143,35 +143,35 @@ func (c *cache) getOrStartFetch(f fetch[any], ahead bool) *cacheEntry {
 func (c *cache) endLease(k cacheKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.entries[k]; e != nil && e.stateList == &c.leased {
+	if e := c.entries[k]; e != nil && e.currentList == &c.leased {
 		c.pinnedBytes -= e.memoryCost
 		e.moveToList(&c.idle)
-		c.schedule()
+		c.startFetchesAndEvict()
 	}
 }
 
-// schedule ends leases, starts the entries that have room, and evicts idle ones beyond the limit. c.mu is held.
-func (c *cache) schedule() {
+// startFetchesAndEvict ends leases, starts the entries that have room, and evicts idle ones beyond the limit. c.mu is held.
+func (c *cache) startFetchesAndEvict() {
 	for e := front(&c.leased); e != nil && !time.Now().Before(e.validUntil); e = front(&c.leased) {
 		c.pinnedBytes -= e.memoryCost
 		e.moveToList(&c.idle)
 	}
-	for e := front(&c.waitingForRoom); e != nil && c.spawn != nil &&
+	for e := front(&c.waitingForRoom); e != nil && c.startGoroutine != nil &&
 		c.inFlight < c.maxFetches; e = front(&c.waitingForRoom) {
 		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.memoryCost > c.maxBytes {
-			c.scheduleAfterLease()
+			c.scheduleAtLeaseEnd()
 			break
 		}
 		e.moveToList(nil)
 		c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight+1, c.usedBytes+e.memoryCost, c.pinnedBytes+e.memoryCost
-		c.spawn(func(ctx context.Context) { c.runFetch(ctx, e) })
+		c.startGoroutine(func(ctx context.Context) { c.runFetch(ctx, e) })
 	}
 	for c.usedBytes > c.maxBytes && c.idle.Len() > 0 {
 		c.evict(front(&c.idle))
 	}
 }
 
-func (c *cache) scheduleAfterLease() {
+func (c *cache) scheduleAtLeaseEnd() {
 	e := front(&c.leased)
 	switch {
 	case e == nil:
@@ -181,7 +181,7 @@ func (c *cache) scheduleAfterLease() {
 		c.leaseTimer = time.AfterFunc(time.Until(e.validUntil), func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.schedule()
+			c.startFetchesAndEvict()
 		})
 	}
 }
@@ -201,7 +201,7 @@ func (c *cache) runFetch(ctx context.Context, e *cacheEntry) {
 	}
 	c.usedBytes += e.memoryCost
 	close(e.done)
-	c.schedule()
+	c.startFetchesAndEvict()
 }
 
 func (c *cache) evict(e *cacheEntry) {
@@ -217,10 +217,10 @@ func (c *cache) size() int64 {
 }
 
 func (e *cacheEntry) moveToList(to *list.List) {
-	if e.stateList != nil {
-		e.stateList.Remove(e.element)
+	if e.currentList != nil {
+		e.currentList.Remove(e.element)
 	}
-	if e.stateList = to; to != nil {
+	if e.currentList = to; to != nil {
 		e.element = to.PushBack(e)
 	}
 }

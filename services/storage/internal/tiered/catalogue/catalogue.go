@@ -41,8 +41,8 @@ type SourceArchive struct {
 	Archive     *remote.Archive
 	// History is nil for the group's own archive, whose range has no end.
 	History epochs.History
-	// AssumedGaps has ranges that count as gaps, although the archive records none.
-	AssumedGaps []archive.Range
+	// UnrecordedGaps has ranges that count as gaps, although the archive records none.
+	UnrecordedGaps []archive.Range
 }
 
 // Options of a Catalogue.
@@ -74,13 +74,13 @@ type Catalogue struct {
 	// caches nothing: it runs the reads that wait for the other caches.
 	blockCache, objectCache, queueCache, pendingReads cache
 
-	// wake has the indexer look for work. wakeUrgently also ends its long pause while the archive is behind.
-	wake, wakeUrgently    syncx.Wakeup
-	removalTarget         atomic.Pointer[removalTarget]
-	needsReload           atomic.Bool // a page could not be read
-	recheckAll            atomic.Bool // all pages are to be compared with the bucket
-	missingReportRequests chan chan missingReport
-	fetchedBytes          atomic.Int64
+	// wakeIndexer has the indexer look for work. wakeUrgently also ends its long pause while the archive is behind.
+	wakeIndexer, wakeUrgently syncx.Wakeup
+	removalTarget             atomic.Pointer[removalTarget]
+	needsReload               atomic.Bool // a page could not be read
+	needsFullSweep            atomic.Bool // all pages are to be compared with the bucket
+	missingReportRequests     chan chan missingRangesReport
+	fetchedBytes              atomic.Int64
 
 	mu                     sync.Mutex // guards the following, and is never held during a request
 	changed                syncx.Broadcast
@@ -104,8 +104,8 @@ func New(o Options) (*Catalogue, error) {
 		opts: o, pageSize: pageSize,
 		blockCache:  cache{maxBytes: 64 << 20, maxFetches: 128, leaseDuration: 5 * time.Second},
 		objectCache: cache{maxBytes: 32 << 20, maxFetches: 64}, queueCache: cache{maxBytes: 32 << 20, maxFetches: 1024},
-		pendingReads: cache{maxFetches: 4096}, missingReportRequests: make(chan chan missingReport),
-		wake: syncx.NewWakeup(), wakeUrgently: syncx.NewWakeup(),
+		pendingReads: cache{maxFetches: 4096}, missingReportRequests: make(chan chan missingRangesReport),
+		wakeIndexer: syncx.NewWakeup(), wakeUrgently: syncx.NewWakeup(),
 		segmentsMissingObjects: map[archive.Range]bool{}, readStreaks: [2]map[blockEnd]readStreak{{}, {}},
 		failureLoggedAt: map[string]time.Time{},
 		damagedPacks:    map[archive.Name]blockRef{},
@@ -122,8 +122,8 @@ func (c *Catalogue) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, cache := range []*cache{&c.blockCache, &c.objectCache, &c.queueCache, &c.pendingReads} {
-		cache.setSpawn(func(f func(context.Context)) { running.Go(func() { f(ctx) }) })
-		defer cache.setSpawn(nil)
+		cache.setGoroutineStarter(func(f func(context.Context)) { running.Go(func() { f(ctx) }) })
+		defer cache.setGoroutineStarter(nil)
 	}
 	(&indexer{Catalogue: c, unsweptFromOffset: archive.End}).run(ctx)
 	return nil
@@ -136,7 +136,7 @@ func (c *Catalogue) Changed() <-chan struct{} {
 	return c.changed.Next()
 }
 
-func (c *Catalogue) publish(v *view) {
+func (c *Catalogue) publishView(v *view) {
 	c.view.Store(v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -154,7 +154,7 @@ func (c *Catalogue) viewIfIndexedTo(offset int64) *view {
 	if v := c.view.Load(); v != nil && v.indexedEnd() >= offset && c.matchesHistory(v) {
 		return v
 	}
-	c.wake.Send()
+	c.wakeIndexer.Send()
 	return nil
 }
 

@@ -433,8 +433,8 @@ func TestTheExampleOfTheFormat(t *testing.T) {
 	}
 	var s segment
 	s.setRuns([]queueRun{
-		{queueKey{"T", 2}, blockRun{logOffset: 100, end: 1, newestTime: 99, retention: 10}},
-		{queueKey{"T", 1}, blockRun{first: 7, end: 10, newestTime: 100, retention: 10, blockCount: 1}},
+		{queueKey{"T", 2}, blockRun{logOffset: 100, end: 1, newestTime: 99, retentionMillis: 10}},
+		{queueKey{"T", 1}, blockRun{first: 7, end: 10, newestTime: 100, retentionMillis: 10, blockCount: 1}},
 	})
 	_, text, _ := strings.Cut(string(page), "```hex rows\n")
 	text, _, _ = strings.Cut(text, "```")

@@ -23,7 +23,7 @@ var errGivenUp = errors.New("the damaged block was given up")
 func (c *Catalogue) readBlock(ctx context.Context, source SourceArchive, b blockRef) ([]byte, error) {
 	data, err := retryIfDamaged(func() ([]byte, error) { return source.Archive.ReadPlace(ctx, b.pack, b.Place) })
 	if errors.Is(err, object.ErrDamaged) {
-		if isGivenUp(ctx, source, b) {
+		if isBlockGivenUp(ctx, source, b) {
 			c.forgetDamage(b)
 			return nil, errGivenUp
 		}
@@ -33,10 +33,10 @@ func (c *Catalogue) readBlock(ctx context.Context, source SourceArchive, b block
 	return data, err
 }
 
-// isGivenUp reports whether the archive records a gap for a block. After an error it reports false, so readers retry.
-func isGivenUp(ctx context.Context, source SourceArchive, b blockRef) bool {
+// isBlockGivenUp reports whether the archive records a gap for a block. After an error it reports false, so readers retry.
+func isBlockGivenUp(ctx context.Context, source SourceArchive, b blockRef) bool {
 	start := archive.BlockGap(b.Log.From)
-	found := slices.Contains(source.AssumedGaps, start)
+	found := slices.Contains(source.UnrecordedGaps, start)
 	if !found {
 		_ = source.Archive.List(ctx, archive.KindGap, start.From, func(n archive.Name, _ int64) bool {
 			found = n.Epoch == b.pack.Epoch && n.Range == start
@@ -81,7 +81,7 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 			k.forgetDamage(b)
 			continue
 		}
-		others, err := k.otherDamagedBlocks(ctx, b)
+		others, err := k.otherDamagedBlocksInPack(ctx, b)
 		if err != nil {
 			return nil, err
 		}
@@ -90,8 +90,8 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 	return found, nil
 }
 
-// otherDamagedBlocks checks the rest of a damaged block's pack, so that one `archive give-up` covers all its queues.
-func (k *indexer) otherDamagedBlocks(ctx context.Context, met blockRef) ([]object.Block, error) {
+// otherDamagedBlocksInPack checks the rest of a damaged block's pack, so that one `archive give-up` covers all its queues.
+func (k *indexer) otherDamagedBlocksInPack(ctx context.Context, met blockRef) ([]object.Block, error) {
 	segments, err := k.readSegments(k.currentView.pages[k.currentView.pageIndexAt(met.Log.From)])
 	i := slices.IndexFunc(segments, func(s segment) bool { return segmentKeyOf(s.Object) == segmentKeyOf(met.pack) })
 	if err != nil || i < 0 {

@@ -86,7 +86,7 @@ func (w *viewBuilder) add(segments []segment) error {
 		}
 		w.nextView.addSegment(&w.openPage, &s)
 		w.pageSegments, w.openPage.To = append(w.pageSegments, s), s.To
-		w.openPage.fileSize += int64(len(s.encodedRuns) + 10*len(s.expiredPacks) + segmentCost)
+		w.openPage.fileSize += int64(len(s.encodedRuns) + 10*len(s.expiredPackIDs) + segmentCost)
 		segments[i].encodedRuns = nil
 	}
 	return nil
@@ -99,10 +99,10 @@ func (w *viewBuilder) flushPage() error {
 	return err
 }
 
-// finalizedOffset returns the offset below which a source gets no further segments. That is the first offset of a
+// segmentsFinalBelow returns the offset below which a source gets no further segments. That is the first offset of a
 // restore point, or the end of what the archive has had of the removed files. Points are listed before the segments,
 // which are older.
-func (k *indexer) finalizedOffset(ctx context.Context, source SourceArchive) (floor int64, err error) {
+func (k *indexer) segmentsFinalBelow(ctx context.Context, source SourceArchive) (floor int64, err error) {
 	if source.History != nil {
 		return source.To, nil
 	}
@@ -122,7 +122,7 @@ func (k *indexer) finalizedOffset(ctx context.Context, source SourceArchive) (fl
 func (k *indexer) chooseSegments(
 	ctx context.Context, source SourceArchive, r archive.Range,
 ) (chosen []segment, to int64, err error) {
-	floor, err := k.finalizedOffset(ctx, source)
+	floor, err := k.segmentsFinalBelow(ctx, source)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -210,8 +210,8 @@ func addIndexlessSegments(
 type segmentChecker struct {
 	*indexer
 	source SourceArchive
-	// listedPacks has the ids of the packs, by the name of their index without its sum.
-	listedPacks map[archive.Name][]uint64
+	// listedPackIDs has the ids of the packs, by the name of their index without its sum.
+	listedPackIDs map[archive.Name][]uint64
 	// These are fetched only if an object is missing. That is after the listing, so they explain each deletion.
 	fetchMarkedIDs    func() (map[uint64]bool, error)
 	fetchGaps         func() (archive.Cover, error)
@@ -237,8 +237,8 @@ func segmentKeyOf(n archive.Name) archive.Name {
 
 // newChecker returns a checker that knows which packs the archive has of segments, which must be sorted by offset.
 func (k *indexer) newChecker(ctx context.Context, source SourceArchive, segments []segment) (*segmentChecker, error) {
-	c := &segmentChecker{indexer: k, source: source, listedPacks: map[archive.Name][]uint64{}}
-	c.fetchMarkedIDs = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
+	c := &segmentChecker{indexer: k, source: source, listedPackIDs: map[archive.Name][]uint64{}}
+	c.fetchMarkedIDs = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.idsMarkedForDeletion(ctx) })
 	c.fetchGaps = fetchOnce(ctx, func() (archive.Cover, error) { return k.gapsOf(ctx, source, 0) })
 	c.fetchExpiryRecord = fetchOnce(ctx, func() (archive.Expired, error) {
 		return source.Archive.Expired(ctx, k.historyOf(source))
@@ -251,7 +251,7 @@ func (k *indexer) newChecker(ctx context.Context, source SourceArchive, segments
 		last = max(last, s.Object.To)
 	}
 	return c, source.Archive.List(ctx, archive.KindPack, segments[0].From, func(n archive.Name, _ int64) bool {
-		c.listedPacks[segmentKeyOf(n)] = append(c.listedPacks[segmentKeyOf(n)], objectID(n))
+		c.listedPackIDs[segmentKeyOf(n)] = append(c.listedPackIDs[segmentKeyOf(n)], objectID(n))
 		return n.To <= last
 	})
 }
@@ -272,7 +272,7 @@ func (c *segmentChecker) buildBlockRuns(ctx context.Context, s *segment) error {
 		return nil
 	}
 	objects, next := c.source.Archive, *s
-	next.packCount = int64(len(c.listedPacks[segmentKeyOf(s.Object)]))
+	next.packCount = int64(len(c.listedPackIDs[segmentKeyOf(s.Object)]))
 	next.faultyObject, next.faultCause = archive.Name{}, causeMissing
 	failed := s.Object
 	index, err := retryIfDamaged(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
@@ -288,7 +288,7 @@ func (c *segmentChecker) buildBlockRuns(ctx context.Context, s *segment) error {
 		}, func(p *object.Pack, b object.Block) {
 			q := queueKey{b.Topic, b.Queue}
 			runs[q] = addBlockToRuns(runs[q], b, p.Topics[b.Topic],
-				slices.Contains(next.expiredPacks, objectID(p.Name)))
+				slices.Contains(next.expiredPackIDs, objectID(p.Name)))
 		})
 	}
 	if remote.Unreadable(err) {
@@ -311,20 +311,20 @@ func (c *segmentChecker) buildBlockRuns(ctx context.Context, s *segment) error {
 
 // classifyMissingPacks finds out which missing packs of a segment have expired. Any other missing pack is a fault.
 func (c *segmentChecker) classifyMissingPacks(s *segment, index object.Index) error {
-	before := s.expiredPacks
-	s.expiredPacks = nil
+	before := s.expiredPackIDs
+	s.expiredPackIDs = nil
 	for _, part := range index {
 		for _, p := range part.Packs {
 			id := objectID(p.Name)
-			if !part.Overlaps(s.Range) || slices.Contains(c.listedPacks[segmentKeyOf(p.Name)], id) {
+			if !part.Overlaps(s.Range) || slices.Contains(c.listedPackIDs[segmentKeyOf(p.Name)], id) {
 				continue
 			}
 			if slices.Contains(before, id) {
-				s.expiredPacks = append(s.expiredPacks, id)
+				s.expiredPackIDs = append(s.expiredPackIDs, id)
 			} else if gone, err := c.isAbsenceExplained(s, id, p.Pack); err != nil {
 				return err
 			} else if gone {
-				s.expiredPacks = append(s.expiredPacks, id)
+				s.expiredPackIDs = append(s.expiredPackIDs, id)
 			} else {
 				s.faultyObject = p.Name
 			}
@@ -354,7 +354,7 @@ func (c *segmentChecker) handleMissingIndex(s *segment, next segment) (err error
 	s.eachRun(func(q queueKey, r blockRun) {
 		if r.blockCount > 0 {
 			live = append(live, archive.Pack{
-				Name: s.Object, Newest: r.newestTime, Topics: map[string]int64{q.topic: r.retention},
+				Name: s.Object, Newest: r.newestTime, Topics: map[string]int64{q.topic: r.retentionMillis},
 			})
 		}
 		r.blockCount = 0
@@ -365,7 +365,7 @@ func (c *segmentChecker) handleMissingIndex(s *segment, next segment) (err error
 		gone, err = c.isAbsenceExplained(s, objectID(s.Object), live...)
 	}
 	if gone {
-		next.expiredPacks, next.packCount = nil, 0
+		next.expiredPackIDs, next.packCount = nil, 0
 		next.setRuns(runs)
 	} else {
 		next.faultyObject = s.Object

@@ -35,12 +35,12 @@ func retryIfDamaged[T any](request func() (T, error)) (T, error) {
 
 func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 	key := cacheKey{kind: kindPage, id: p.serial}
-	return fetch[[]segment]{key, p.fileSize, func(context.Context) ([]segment, int64, error) {
+	return fetchSpec[[]segment]{key, p.fileSize, func(context.Context) ([]segment, int64, error) {
 		_, segments, err := r.readPage(p)
 		if err != nil {
 			if r.snapshot == r.view.Load() { // The indexer loads the pages again, and builds what is broken.
 				r.needsReload.Store(true)
-				r.wake.Send()
+				r.wakeIndexer.Send()
 			}
 			return nil, 0, errDisk.Wrap(err)
 		}
@@ -48,13 +48,13 @@ func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 	}}.get(ctx, &r.objectCache)
 }
 
-// runsOf returns the runs of a queue in a page that have not expired, and belong to an extent.
-func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) ([]blockRun, error) {
+// blockRunsOf returns the runs of a queue in a page that have not expired, and belong to an extent.
+func (r reader) blockRunsOf(ctx context.Context, p page, q queueKey, e queueExtent) ([]blockRun, error) {
 	load := func(ctx context.Context) (runs []blockRun, size int64, err error) {
 		segments, err := r.segmentsOf(ctx, p)
 		for i := range segments {
 			segments[i].eachRun(func(of queueKey, run blockRun) {
-				if run.segmentIndex = int32(i); of == q && run.blockCount > 0 {
+				if run.segmentPosition = int32(i); of == q && run.blockCount > 0 {
 					runs = append(runs, run)
 				}
 			})
@@ -62,7 +62,7 @@ func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) (
 		return runs, sliceMemory(runs), err
 	}
 	key := cacheKey{kind: kindRuns, id: p.serial, queue: q}
-	runs, err := fetch[[]blockRun]{key: key, load: load}.get(ctx, &r.queueCache)
+	runs, err := fetchSpec[[]blockRun]{key: key, load: load}.get(ctx, &r.queueCache)
 	for len(runs) > 0 && runs[0].logOffset < e.firstRunLogOffset {
 		runs = runs[1:]
 	}
@@ -80,7 +80,7 @@ func (r reader) segmentIndexOf(ctx context.Context, s *segment) (object.Index, e
 		}
 		return index, cost, err
 	}
-	return fetch[object.Index]{cacheKey{kind: kindIndex, id: objectID(n)}, cost, load}.get(ctx, &r.objectCache)
+	return fetchSpec[object.Index]{cacheKey{kind: kindIndex, id: objectID(n)}, cost, load}.get(ctx, &r.objectCache)
 }
 
 func (r reader) readPackRange(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
@@ -92,7 +92,7 @@ func (r reader) readPackRange(ctx context.Context, pack archive.Name, p object.P
 func (r reader) recordMapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
 	n, place := p.Name, p.Map
 	key := cacheKey{kind: kindMap, id: objectID(n)}
-	return fetch[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
+	return fetchSpec[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
 		data, err := r.readPackRange(ctx, n, place)
 		return data, place.Size, err
 	}}.get(ctx, &r.objectCache)
@@ -106,7 +106,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]blockR
 		if err != nil {
 			return nil, 0, err
 		}
-		s := &segments[of.segmentIndex]
+		s := &segments[of.segmentPosition]
 		index, err := r.segmentIndexOf(ctx, s)
 		if err != nil {
 			return nil, 0, err
@@ -123,7 +123,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]blockR
 		}
 		return blocks, sliceMemory(blocks), err
 	}
-	return fetch[[]blockRef]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.queueCache)
+	return fetchSpec[[]blockRef]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.queueCache)
 }
 
 // eachBlock calls f for the blocks of queues within the segment, in the order of the log for each queue. With a topic,
@@ -158,7 +158,7 @@ func (s *segment) blocksWithin(part object.Part, p *object.Pack, mapOf func(*obj
 	if s.From <= part.From && part.To <= s.To {
 		return p.Blocks()
 	}
-	if !slices.Contains(s.expiredPacks, objectID(p.Name)) {
+	if !slices.Contains(s.expiredPackIDs, objectID(p.Name)) {
 		data, err := mapOf(p)
 		if err != nil {
 			return nil, err
@@ -179,10 +179,10 @@ type blockRecords struct {
 	records          [][]byte
 }
 
-func (r reader) blockFetch(b blockRef) fetch[blockRecords] {
+func (r reader) blockFetch(b blockRef) fetchSpec[blockRecords] {
 	// An allocation is rounded up by a quarter at most, and each record takes a slice.
 	cost := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
-	return fetch[blockRecords]{b.cacheKey(), cost, func(ctx context.Context) (all blockRecords, size int64, err error) {
+	return fetchSpec[blockRecords]{b.cacheKey(), cost, func(ctx context.Context) (all blockRecords, size int64, err error) {
 		data, err := r.readBlock(ctx, r.snapshot.sourceAt(b.pack.From), b)
 		r.fetchedBytes.Add(int64(len(data)))
 		var v record.View

@@ -31,12 +31,12 @@ type indexer struct {
 	// sweptAt is when the last complete sweep began. Pages beyond unsweptFromOffset may have missed a deletion marker.
 	sweptAt           time.Time
 	unsweptFromOffset int64
-	// missingSince and nextSearch are zero unless objects are missing.
-	missingSince, nextSearch time.Time
+	// objectsMissingSince and nextSearch are zero unless objects are missing.
+	objectsMissingSince, nextSearch time.Time
 	// lastStepFailed makes the next step find the sources again, as an operator may have copied a parent archive.
 	lastStepFailed bool
 	// expectedAfterMove has no ranges unless the archive is being moved.
-	expectedAfterMove expectedRanges
+	expectedAfterMove rangesExpectedAfterMove
 }
 
 func (k *indexer) run(ctx context.Context) {
@@ -48,14 +48,14 @@ func (k *indexer) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		k.reportTask(taskIndex, err)
+		k.recordTaskResult(taskIndex, err)
 		k.lastStepFailed = err != nil && !errors.Is(err, ErrBehind)
 		k.scheduleMissingSearch(began)
 		pause, wake := retry.Next(), k.wakeUrgently
 		switch {
 		case err == nil:
 			retry.Reset()
-			pause, wake, failing = quietTime, k.wake, time.Time{}
+			pause, wake, failing = quietTime, k.wakeIndexer, time.Time{}
 		case failing.IsZero():
 			failing = time.Now()
 		case errors.Is(err, ErrBehind): // This can last for ever, so requests must become rare.
@@ -127,7 +127,7 @@ func (k *indexer) step(ctx context.Context) error {
 
 // sweepIsDue reports whether the pages are to be compared with the bucket now.
 func (k *indexer) sweepIsDue() bool {
-	if k.recheckAll.Swap(false) {
+	if k.needsFullSweep.Swap(false) {
 		k.unsweptFromOffset = 0
 	}
 	pause := k.opts.toRealTime(sweepEvery)
@@ -155,7 +155,7 @@ func (k *indexer) loadView(ctx context.Context, below int64) error {
 	if err := k.loadExpectedRanges(newest); err != nil {
 		return err
 	}
-	v := &view{extentIndex: map[queueKey]int{}}
+	v := &view{extentPositions: map[queueKey]int{}}
 	if k.currentView != nil {
 		v.sources = k.currentView.sources
 	}
@@ -187,14 +187,14 @@ func (k *indexer) loadView(ctx context.Context, below int64) error {
 // commitView publishes a view, and removes the files that it does not need.
 func (k *indexer) commitView(v *view) {
 	if k.currentView = v; v.firstFault == nil {
-		k.reportTask(taskFault, nil)
+		k.recordTaskResult(taskFault, nil)
 	} else {
-		k.reportTask(taskFault, v.firstFault)
+		k.recordTaskResult(taskFault, v.firstFault)
 	}
-	k.publish(v)
+	k.publishView(v)
 	needed := map[string]bool{sweptFile: true, expectedFile: len(k.expectedAfterMove.Ranges) > 0}
 	for _, p := range v.pages {
-		needed[p.name()] = true
+		needed[p.fileName()] = true
 	}
 	files, _ := k.opts.FS.ReadDir(k.opts.PageFolder) // What stays is removed the next time.
 	for _, f := range files {
@@ -212,7 +212,7 @@ func (k *indexer) findSources(ctx context.Context) error {
 	}
 	v := k.currentView.clone()
 	if len(v.pages) > 0 && v.pages[0].parentsHash != parentsFingerprint(sources) {
-		v = &view{extentIndex: map[queueKey]int{}}
+		v = &view{extentPositions: map[queueKey]int{}}
 	}
 	v.sources = sources
 	k.commitView(v)
@@ -233,7 +233,7 @@ func (k *indexer) writePage(p *page, segments []segment) error {
 		historyFingerprint(k.opts.URL, k.epochHistory, p.To), parentsFingerprint(k.currentView.sources)
 	data := p.encode(segments)
 	p.fileSize = int64(len(data))
-	return k.writeFile(p.name(), data)
+	return k.writeFile(p.fileName(), data)
 }
 
 func (k *indexer) writeFile(name string, data []byte) error {

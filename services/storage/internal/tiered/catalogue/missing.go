@@ -59,7 +59,7 @@ func (k *indexer) gapsOf(ctx context.Context, source SourceArchive, from int64) 
 		return true
 	})
 	gaps := archive.CoverOf(k.historyOf(source), names, archive.KindGap)
-	for _, r := range source.AssumedGaps {
+	for _, r := range source.UnrecordedGaps {
 		gaps = append(gaps, archive.Piece{Range: r})
 	}
 	return coverOf(nil, gaps), err
@@ -77,7 +77,7 @@ func (k *indexer) addHoleSegments(
 	if err != nil {
 		return nil, err
 	}
-	gone := k.withoutExpected(expired.Cover(h), expired.Unrecorded.Below)
+	gone := k.withoutExpectedRanges(expired.Cover(h), expired.Unrecorded.Below)
 	for _, hole := range coverOf(chosen, gaps, gone).Holes(r) {
 		index := archive.Name{Kind: archive.KindIndex, Range: hole, Epoch: h.Last().Key()}
 		chosen = append(chosen, segment{Piece: archive.Piece{Range: hole, Object: index}})
@@ -143,27 +143,27 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 // scheduleMissingSearch sets when the indexer looks for missing objects next.
 func (k *indexer) scheduleMissingSearch(stepBegan time.Time) {
 	if k.currentView == nil || !k.currentView.hasMissingOrDamaged {
-		k.missingSince, k.nextSearch = time.Time{}, time.Time{}
+		k.objectsMissingSince, k.nextSearch = time.Time{}, time.Time{}
 	} else if !stepBegan.Before(k.nextSearch) {
-		k.missingSince = cmp.Or(k.missingSince, stepBegan)
-		k.nextSearch = time.Now().Add(searchPause(time.Since(k.missingSince), time.Since(stepBegan)))
+		k.objectsMissingSince = cmp.Or(k.objectsMissingSince, stepBegan)
+		k.nextSearch = time.Now().Add(missingSearchPause(time.Since(k.objectsMissingSince), time.Since(stepBegan)))
 	}
 }
 
-// searchPause grows with the time for which objects have been missing. Slow searches let it grow beyond maxSearchPause,
+// missingSearchPause grows with the time for which objects have been missing. Slow searches let it grow beyond maxSearchPause,
 // to ten times their duration; only gradually, as one timed-out request also makes a search slow.
-func searchPause(missingFor, searchTook time.Duration) time.Duration {
+func missingSearchPause(missingFor, searchTook time.Duration) time.Duration {
 	return max(minSearchPause, min(missingFor/8, max(maxSearchPause, 10*searchTook), quietTime))
 }
 
 // Recheck has all pages compared with the bucket, which may have lost objects. It does not wait.
 func (c *Catalogue) Recheck() {
-	c.recheckAll.Store(true)
-	c.wake.Send()
+	c.needsFullSweep.Store(true)
+	c.wakeIndexer.Send()
 }
 
-// missingReport is the indexer's answer to [Catalogue.MissingRanges].
-type missingReport struct {
+// missingRangesReport is the indexer's answer to [Catalogue.MissingRanges].
+type missingRangesReport struct {
 	missing      []archive.Range
 	missingBytes int64
 	err          error
@@ -173,7 +173,7 @@ type missingReport struct {
 // missing without an explanation, and an [archive.BlockGap] for each damaged block of the packs in which a read has met
 // one. They are in the order of the log. The size counts the bytes of those ranges and blocks.
 func (c *Catalogue) MissingRanges(ctx context.Context) (_ []archive.Range, size int64, _ error) {
-	answer := make(chan missingReport, 1)
+	answer := make(chan missingRangesReport, 1)
 	select {
 	case c.missingReportRequests <- answer:
 	case <-ctx.Done():
@@ -187,26 +187,26 @@ func (c *Catalogue) MissingRanges(ctx context.Context) (_ []archive.Range, size 
 	}
 }
 
-func (k *indexer) findMissing(ctx context.Context) missingReport {
+func (k *indexer) findMissing(ctx context.Context) missingRangesReport {
 	older := archive.Range{To: k.opts.Node.First()}
 	if older.To == 0 {
-		return missingReport{}
+		return missingRangesReport{}
 	}
-	k.recheckAll.Store(true)
+	k.needsFullSweep.Store(true)
 	if err := k.step(ctx); err != nil && (!errors.Is(err, ErrBehind) || k.unsweptFromOffset != archive.End) {
-		return missingReport{err: err}
+		return missingRangesReport{err: err}
 	} else if k.currentView == nil || k.currentView.sources == nil || k.currentView.indexedEnd() < older.To {
-		return missingReport{err: ErrBehind}
+		return missingRangesReport{err: ErrBehind}
 	}
 	damaged, err := k.damagedBlocks(ctx)
 	if err != nil {
-		return missingReport{err: err}
+		return missingRangesReport{err: err}
 	}
 	var missing []segment
 	for _, p := range k.currentView.pages {
 		some, err := k.faultySegments(p, (*segment).hasMissingObject)
 		if err != nil {
-			return missingReport{err: err}
+			return missingRangesReport{err: err}
 		}
 		missing = append(missing, some...)
 	}
@@ -216,7 +216,7 @@ func (k *indexer) findMissing(ctx context.Context) missingReport {
 			missing = append(missing, s)
 		}
 	})
-	out := missingReport{missing: coverOf(missing).Within(older), err: err}
+	out := missingRangesReport{missing: coverOf(missing).Within(older), err: err}
 	for _, r := range out.missing {
 		out.missingBytes += r.To - r.From
 	}

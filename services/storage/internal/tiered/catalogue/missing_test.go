@@ -154,7 +154,7 @@ func TestASlowLookDoesNotHideObjectsThatReturnSoon(t *testing.T) {
 		{time.Hour, 30 * time.Second, 5 * time.Minute},
 		{24 * time.Hour, time.Hour, quietTime},
 	} {
-		if got := searchPause(c.missingFor, c.searchTook); got != c.want {
+		if got := missingSearchPause(c.missingFor, c.searchTook); got != c.want {
 			t.Errorf("the pause is %v for %+v", got, c)
 		}
 	}

@@ -14,16 +14,16 @@ import (
 // in the bucket a segment that is not copied yet looks like an expired one. The pages for the former address tell the
 // two apart.
 
-// expectedFile keeps the expectedRanges until the archive's new address has all of them.
+// expectedFile keeps the rangesExpectedAfterMove until the archive's new address has all of them.
 const expectedFile = "expected"
 
-// expectedRanges are the ranges of a log that had unexpired messages at the former address of its archive.
-type expectedRanges struct {
+// rangesExpectedAfterMove are the ranges of a log that had unexpired messages at the former address of its archive.
+type rangesExpectedAfterMove struct {
 	LogID  uint64     `json:"log"`
 	Ranges [][2]int64 `json:"ranges"`
 }
 
-func (e expectedRanges) cover() (cover archive.Cover) {
+func (e rangesExpectedAfterMove) cover() (cover archive.Cover) {
 	for _, r := range e.Ranges {
 		cover = append(cover, archive.Piece{Range: archive.Range{From: r[0], To: r[1]}})
 	}
@@ -38,7 +38,7 @@ func (k *indexer) loadExpectedRanges(pages map[int64]page) error {
 		return errDisk.Wrap(err)
 	} else if log := k.epochHistory[0].ID; err != nil || json.Unmarshal(data, &k.expectedAfterMove) != nil ||
 		k.expectedAfterMove.LogID != log {
-		k.expectedAfterMove = expectedRanges{LogID: log}
+		k.expectedAfterMove = rangesExpectedAfterMove{LogID: log}
 	}
 	if k.opts.FormerURL == "" || k.opts.FormerURL == k.opts.URL {
 		return nil
@@ -68,7 +68,9 @@ func (k *indexer) rangesAtFormerURL(pages map[int64]page) (kept archive.Cover, e
 		}
 		for _, s := range segments {
 			var isKept bool
-			s.eachRun(func(_ queueKey, r blockRun) { isKept = isKept || r.blockCount > 0 && now-r.newestTime <= r.retention })
+			s.eachRun(func(_ queueKey, r blockRun) {
+				isKept = isKept || r.blockCount > 0 && now-r.newestTime <= r.retentionMillis
+			})
 			if isKept {
 				kept = append(kept, s.Piece)
 			}
@@ -77,8 +79,8 @@ func (k *indexer) rangesAtFormerURL(pages map[int64]page) (kept archive.Cover, e
 	return kept, nil //nolint:nilerr // A damaged page only ends what is known of the former address.
 }
 
-// withoutExpected takes the expected ranges out of the expired ones, below the offset up to which these are a guess.
-func (k *indexer) withoutExpected(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
+// withoutExpectedRanges takes the expected ranges out of the expired ones, below the offset up to which these are a guess.
+func (k *indexer) withoutExpectedRanges(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
 	var expected archive.Cover
 	for _, r := range k.expectedAfterMove.cover().Within(archive.Range{To: guessedBelow}) {
 		expected = append(expected, archive.Piece{Range: r})

@@ -43,8 +43,8 @@ type segment struct {
 	archive.Piece
 	// indexSize is the bytes of the index, and packCount the number of packs that the bucket has listed.
 	indexSize, packCount int64
-	// expiredPacks has the ids of the packs that have expired.
-	expiredPacks []uint64
+	// expiredPackIDs has the ids of the packs that have expired.
+	expiredPackIDs []uint64
 	// faultyObject names an object that is unreadable without an explanation. Its kind is empty otherwise.
 	faultyObject archive.Name
 	faultCause   faultCause
@@ -57,12 +57,12 @@ type blockRun struct {
 	// logOffset is the log offset of the first record, and first to end are the queue offsets.
 	logOffset, first, end int64
 	newestTime            int64
-	// retention is the topic's retention as the index records it.
-	retention int64
+	// retentionMillis is the topic's retention as the index records it.
+	retentionMillis int64
 	// blockCount is 0 if the blocks have expired. An expired run only shows where a queue has restarted.
 	blockCount int32
-	// segmentIndex is the position of the run's segment in its page. It is not stored.
-	segmentIndex int32
+	// segmentPosition is the position of the run's segment in its page. It is not stored.
+	segmentPosition int32
 }
 
 // objectID shortens the name of an object.
@@ -104,7 +104,7 @@ func addBlockToRuns(runs []queueRun, b object.Block, keep int64, gone bool) []qu
 	if len(runs) > 0 {
 		if r := &runs[len(runs)-1]; r.queueKey == q && r.end == b.First && (r.blockCount == 0) == gone {
 			r.end, r.blockCount = r.end+b.Count, r.blockCount+blocks
-			r.newestTime, r.retention = max(r.newestTime, b.Newest), max(r.retention, keep)
+			r.newestTime, r.retentionMillis = max(r.newestTime, b.Newest), max(r.retentionMillis, keep)
 			return runs
 		}
 	}
@@ -125,7 +125,7 @@ func (s *segment) setRuns(runs []queueRun) {
 		}
 		s.encodedRuns = appendNumbers(packed.AppendText(s.encodedRuns, topic),
 			int64(r.id), r.logOffset-s.From, r.first, r.end-r.first, int64(r.blockCount))
-		s.encodedRuns = binary.AppendVarint(binary.AppendVarint(s.encodedRuns, r.newestTime-last.newestTime), r.retention-last.retention)
+		s.encodedRuns = binary.AppendVarint(binary.AppendVarint(s.encodedRuns, r.newestTime-last.newestTime), r.retentionMillis-last.retentionMillis)
 		last = r
 	}
 }
@@ -140,7 +140,7 @@ func (s *segment) eachRun(f func(queueKey, blockRun)) {
 		}
 		q.id, r.logOffset, r.first = int32(readNumber(in)), s.From+readNumber(in), readNumber(in)
 		r.end, r.blockCount = r.first+readNumber(in), int32(readNumber(in))
-		r.newestTime, r.retention = r.newestTime+in.Varint(), r.retention+in.Varint()
+		r.newestTime, r.retentionMillis = r.newestTime+in.Varint(), r.retentionMillis+in.Varint()
 		f(q, r)
 	}
 }
@@ -156,8 +156,8 @@ func (s *segment) appendTo(b []byte) []byte {
 		fault = s.faultyObject.String()
 	}
 	b = packed.AppendText(packed.AppendText(b, s.Object.String()), fault)
-	b = appendNumbers(b, int64(s.faultCause), s.From, s.To, s.indexSize, s.packCount, int64(len(s.expiredPacks)))
-	for _, id := range s.expiredPacks {
+	b = appendNumbers(b, int64(s.faultCause), s.From, s.To, s.indexSize, s.packCount, int64(len(s.expiredPackIDs)))
+	for _, id := range s.expiredPackIDs {
 		b = binary.AppendUvarint(b, id)
 	}
 	return append(appendNumbers(b, int64(len(s.encodedRuns))), s.encodedRuns...)
@@ -172,7 +172,7 @@ func parseSegment(r *packed.Reader) (s segment) {
 	s.faultCause = faultCause(readNumber(r))
 	s.From, s.To, s.indexSize, s.packCount = readNumber(r), readNumber(r), readNumber(r), readNumber(r)
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		s.expiredPacks = append(s.expiredPacks, r.Uvarint(math.MaxUint64))
+		s.expiredPackIDs = append(s.expiredPackIDs, r.Uvarint(math.MaxUint64))
 	}
 	s.encodedRuns = r.Take(r.Count())
 	return s
@@ -180,11 +180,11 @@ func parseSegment(r *packed.Reader) (s segment) {
 
 const pageName = "%016x-%016x"
 
-func (p page) name() string { return fmt.Sprintf(pageName, p.From, p.serial) }
+func (p page) fileName() string { return fmt.Sprintf(pageName, p.From, p.serial) }
 
 func parsePageName(name string) (p page, ok bool) {
 	_, err := fmt.Sscanf(name, pageName, &p.From, &p.serial)
-	return p, err == nil && p.name() == name
+	return p, err == nil && p.fileName() == name
 }
 
 // SavedIndexedEnd returns the offset up to which the pages in a folder describe a log, for whichever address.
@@ -213,7 +213,7 @@ func (p page) encode(segments []segment) []byte {
 
 // readPage returns the segments of the page with a first offset and a serial, and the page as its file describes it.
 func (c *Catalogue) readPage(p page) (page, []segment, error) {
-	file := filepath.Join(c.opts.PageFolder, p.name())
+	file := filepath.Join(c.opts.PageFolder, p.fileName())
 	data, err := durable.ReadFile(c.opts.FS, file)
 	if err != nil {
 		return p, nil, err

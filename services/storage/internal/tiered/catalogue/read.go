@@ -59,7 +59,7 @@ func serveRead[T any](
 	k.id = uint64(c.opts.Node.First()) // An answer for an earlier first offset lacks messages.
 	value, _, err := try(noWaitContext())
 	if err == error(errPending) { //nolint:errorlint // Other errors have the same reason.
-		value, err = fetch[T]{key: k, load: try}.get(ctx, &c.pendingReads)
+		value, err = fetchSpec[T]{key: k, load: try}.get(ctx, &c.pendingReads)
 	}
 	switch {
 	case err == nil, errors.Is(err, store.ErrNoRecord), errors.Is(err, store.ErrArchiveUnavailable):
@@ -80,7 +80,7 @@ func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offse
 				if !ok {
 					return store.Archived{First: store.NotArchived}, err
 				}
-				r.trackReadAhead(q, at, b)
+				r.trackStreakAndReadAhead(q, at, b)
 				from := max(at, b.First)
 				if records, err := r.recordsOf(ctx, b, from); !errors.Is(err, errGivenUp) {
 					return store.Archived{First: from, Records: records}, err
@@ -199,7 +199,7 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b blockR
 		}) {
 			continue
 		}
-		if slices.Contains(s.expiredPacks, objectID(p.Name)) {
+		if slices.Contains(s.expiredPackIDs, objectID(p.Name)) {
 			absent = nil
 			continue
 		}
@@ -253,7 +253,7 @@ func (r reader) findRun(
 		var runs []blockRun
 		next := mid
 		for ; next < hi && len(runs) == 0; next++ { // A page without the queue decides nothing.
-			if runs, err = r.runsOf(ctx, r.snapshot.pages[next], q, e); err != nil {
+			if runs, err = r.blockRunsOf(ctx, r.snapshot.pages[next], q, e); err != nil {
 				return found, false, err
 			}
 		}
@@ -283,9 +283,9 @@ type readStreak struct {
 	lastBlock  cacheKey
 }
 
-// trackReadAhead records that a consumer reads a block. If it has just finished the block before, that block is
+// trackStreakAndReadAhead records that a consumer reads a block. If it has just finished the block before, that block is
 // released, and the next ones are fetched ahead.
-func (r reader) trackReadAhead(q queueKey, offset int64, b blockRef) {
+func (r reader) trackStreakAndReadAhead(q queueKey, offset int64, b blockRef) {
 	from, to := blockEnd{q, offset}, blockEnd{q, b.endQueueOffset()}
 	r.mu.Lock()
 	t, entered := r.readStreaks[0][from]
@@ -310,7 +310,7 @@ func (r reader) trackReadAhead(q queueKey, offset int64, b blockRef) {
 func (r reader) fetchAhead(q queueKey, after blockRef, blocks int) {
 	ctx, e, room := noWaitContext(), r.snapshot.extent(q), int64(aheadBytes)
 	for _, p := range r.snapshot.pages[r.snapshot.pageIndexAt(after.Log.From) : r.snapshot.pageIndexAt(e.lastRunLogOffset)+1] {
-		runs, err := r.runsOf(ctx, p, q, e)
+		runs, err := r.blockRunsOf(ctx, p, q, e)
 		for _, run := range runs {
 			if run.end <= after.endQueueOffset() {
 				continue

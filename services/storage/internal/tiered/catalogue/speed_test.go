@@ -129,7 +129,7 @@ func BenchmarkAStartAfterAYear(b *testing.B) {
 	w.launch()
 	w.stop()
 	k := &indexer{Catalogue: w.Catalogue, epochHistory: w.history, currentView: &view{sources: make([]SourceArchive, 1)}}
-	pages := &viewBuilder{indexer: k, nextView: &view{extentIndex: map[queueKey]int{}}}
+	pages := &viewBuilder{indexer: k, nextView: &view{extentPositions: map[queueKey]int{}}}
 	for i, n := range w.names(archive.KindIndex, 0, segments<<30) {
 		s, first := segment{Piece: archive.Piece{Range: n.Range, Object: n}, indexSize: 80_000, packCount: 32}, int64(i)*10_000
 		var runs []queueRun

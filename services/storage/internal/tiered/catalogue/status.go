@@ -112,8 +112,8 @@ func (f failure) isShown(t failureSource) bool {
 	}
 }
 
-// reportTask records how a task's last step went.
-func (c *Catalogue) reportTask(t failureSource, err error) {
+// recordTaskResult records how a task's last step went.
+func (c *Catalogue) recordTaskResult(t failureSource, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
 		e = bucket.ErrUnavailable.Wrap(err)
@@ -146,12 +146,12 @@ func (c *Catalogue) observeFetch(ctx context.Context, n archive.Name, err error)
 		c.mu.Lock()
 		c.segmentsMissingObjects[n.Range] = true
 		c.mu.Unlock()
-		c.wake.Send()
+		c.wakeIndexer.Send()
 	case errors.Is(err, object.ErrDamaged):
-		c.reportTask(taskDamage, errdefs.As(err).
+		c.recordTaskResult(taskDamage, errdefs.As(err).
 			WithRemedy("put the original object back, or skip its messages; for a pack, run `tandemctl archive give-up`"))
 	default:
-		c.reportTask(taskFetch, err)
+		c.recordTaskResult(taskFetch, err)
 	}
 }
 

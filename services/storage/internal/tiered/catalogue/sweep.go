@@ -65,7 +65,7 @@ func (k *indexer) readMarkers(ctx context.Context) error {
 	return nil
 }
 
-func (k *indexer) markedIDs(ctx context.Context) (map[uint64]bool, error) {
+func (k *indexer) idsMarkedForDeletion(ctx context.Context) (map[uint64]bool, error) {
 	ids, err := map[uint64]bool{}, k.readMarkers(ctx)
 	for _, all := range k.deletionMarkers {
 		for _, m := range all {
@@ -119,7 +119,7 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 		if err == nil && (all && p.hasUnexpired || due && p.faulty || len(suspects[i]) > 0) {
 			err = k.sweepPage(ctx, p, missed, func(s *segment) bool {
 				return all || s.faultyObject.Kind != "" || slices.ContainsFunc(suspects[i], func(m markedObject) bool {
-					return m.Range == s.Object.Range && !slices.Contains(s.expiredPacks, m.id)
+					return m.Range == s.Object.Range && !slices.Contains(s.expiredPackIDs, m.id)
 				})
 			})
 		}
@@ -154,7 +154,7 @@ func (k *indexer) sweepPage(
 			return err
 		}
 		some = slices.DeleteFunc(some, func(s segment) bool {
-			return s.faultyObject.Kind == "" && !missed[s.Object.Range] && s.packCount == int64(len(c.listedPacks[segmentKeyOf(s.Object)]))
+			return s.faultyObject.Kind == "" && !missed[s.Object.Range] && s.packCount == int64(len(c.listedPackIDs[segmentKeyOf(s.Object)]))
 		})
 		if err := c.buildAllBlockRuns(ctx, some); err != nil {
 			return err

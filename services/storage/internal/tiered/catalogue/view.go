@@ -13,9 +13,9 @@ import (
 // view is the catalogue at one moment. It does not change once it is published, except for verifiedEpochID.
 type view struct {
 	pages []page
-	// extentIndex has the position of each queue's extent, so that loading a run takes only one lookup.
-	extentIndex map[queueKey]int
-	extents     []queueExtent
+	// extentPositions has the position of each queue's extent, so that loading a run takes only one lookup.
+	extentPositions map[queueKey]int
+	extents         []queueExtent
 	// sources follow each other, and the last one is the group's own archive. They are nil until the bucket has answered.
 	sources []SourceArchive
 	// firstFault is the first fault among the segments. A segment whose index has never been read may have any message:
@@ -58,7 +58,7 @@ func (v *view) sourceAt(offset int64) SourceArchive {
 
 func (v *view) clone() *view {
 	return &view{
-		pages: slices.Clone(v.pages), extentIndex: maps.Clone(v.extentIndex), extents: slices.Clone(v.extents),
+		pages: slices.Clone(v.pages), extentPositions: maps.Clone(v.extentPositions), extents: slices.Clone(v.extents),
 		sources: v.sources, hasMissingOrDamaged: v.hasMissingOrDamaged, hasDamagedRecords: v.hasDamagedRecords,
 		firstFault: v.firstFault, unreadIndexErr: v.unreadIndexErr,
 		unindexedSegmentStarts: slices.Clone(v.unindexedSegmentStarts),
@@ -81,10 +81,10 @@ func (v *view) addSegment(p *page, s *segment) {
 		}
 	}
 	s.eachRun(func(q queueKey, r blockRun) {
-		i, known := v.extentIndex[q]
+		i, known := v.extentPositions[q]
 		if !known {
 			i, v.extents = len(v.extents), append(v.extents, queueExtent{})
-			v.extentIndex[q] = i
+			v.extentPositions[q] = i
 		}
 		e := &v.extents[i]
 		if !e.hasUnexpired || r.first < e.endQueueOffset { // An offset that goes back means the topic was deleted.
@@ -104,7 +104,7 @@ func (v *view) checkIndexed(r archive.Range) error {
 }
 
 func (v *view) extent(q queueKey) queueExtent {
-	if i, known := v.extentIndex[q]; known {
+	if i, known := v.extentPositions[q]; known {
 		return v.extents[i]
 	}
 	return queueExtent{}

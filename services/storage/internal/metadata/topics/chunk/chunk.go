@@ -57,13 +57,13 @@ type Delta struct {
 
 // Assembler puts the chunks of one sequence together. The zero value waits for the first one.
 type Assembler struct {
-	sequence tablechunk.SequenceReader
-	content  deltaBuilder
+	chunkReader tablechunk.SequenceReader
+	delta       deltaBuilder
 }
 
 // Add takes the next chunk. After an error the Assembler must be thrown away.
 func (a *Assembler) Add(data []byte) error {
-	err := a.sequence.Add(data, &a.content)
+	err := a.chunkReader.Add(data, &a.delta)
 	if errors.Is(err, tablechunk.ErrBroken) || errors.Is(err, tablechunk.ErrNewer) {
 		return ErrChunk.WithMsg("not a chunk of the topic table").Wrap(err)
 	}
@@ -71,14 +71,14 @@ func (a *Assembler) Add(data []byte) error {
 }
 
 // Done reports whether the last chunk has arrived.
-func (a *Assembler) Done() bool { return a.sequence.Done() }
+func (a *Assembler) Done() bool { return a.chunkReader.Done() }
 
 // Delta returns the delta, or ErrIncomplete when chunks are missing.
 func (a *Assembler) Delta() (*Delta, error) {
-	if err := a.sequence.CheckDone(); err != nil {
+	if err := a.chunkReader.CheckDone(); err != nil {
 		return nil, err
 	}
-	return (*Delta)(&a.content), nil
+	return (*Delta)(&a.delta), nil
 }
 
 // deltaBuilder makes a Delta of what the chunks hold. It implements tablechunk.EntryReceiver.
@@ -93,7 +93,7 @@ func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 }
 
 // ReadUnknown passes over the fields beside the table, which mean nothing to a storage.
-func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { readPairs(r, func(_, _ []byte) {}) }
+func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { readNameValuePairs(r, func(_, _ []byte) {}) }
 
 func (c *deltaBuilder) Delete(key string, _ int64) { c.DeletedTopics = append(c.DeletedTopics, key) }
 
@@ -102,14 +102,14 @@ func (c *deltaBuilder) ReadEntry(r *packed.Reader, _ int64, _ uint32) error {
 	r.Byte() // order and filter type
 	t.ReadQueues, t.WriteQueues, t.Perm = r.Int32(), r.Int32(), r.Int32()
 	r.Int32() // topicSysFlag
-	readPairs(r, t.parseAttribute)
-	readPairs(r, t.parseExtraField)
+	readNameValuePairs(r, t.parseAttribute)
+	readNameValuePairs(r, t.parseExtraField)
 	c.ChangedTopics = append(c.ChangedTopics, t)
 	return nil
 }
 
-// readPairs reads a list of names with values.
-func readPairs(r *packed.Reader, take func(name, value []byte)) {
+// readNameValuePairs reads a list of names with values.
+func readNameValuePairs(r *packed.Reader, take func(name, value []byte)) {
 	for n := r.Uvarint(math.MaxInt32); n > 0 && r.Err() == nil; n-- {
 		take(r.Take(r.Count()), r.Take(r.Count()))
 	}

@@ -92,7 +92,7 @@ func (f *Fake) set(ts ...chunk.Topic) {
 		f.table[t.Name] = t
 		names = append(names, t.Name)
 	}
-	f.publish(names)
+	f.recordChange(names)
 }
 
 // Delete removes topics, as one change.
@@ -102,7 +102,7 @@ func (f *Fake) Delete(names ...string) {
 	for _, name := range names {
 		delete(f.table, name)
 	}
-	f.publish(names)
+	f.recordChange(names)
 }
 
 // LoseTable forgets the table and its history, as a node does that has lost its folder.
@@ -122,7 +122,7 @@ func (f *Fake) ForgetHistory() {
 	f.history = nil
 }
 
-func (f *Fake) publish(names []string) {
+func (f *Fake) recordChange(names []string) {
 	from := f.version
 	f.version.Counter++
 	f.history = append(f.history, change{from, f.version, names})
