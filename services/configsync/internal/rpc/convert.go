@@ -145,7 +145,6 @@ func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup
 	}
 }
 
-// jsonQuote is s as a JSON string.
 func jsonQuote(s string) string {
 	b, err := json.Marshal(s)
 	if err != nil {

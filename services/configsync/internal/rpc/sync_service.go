@@ -200,7 +200,7 @@ func (s *SyncService) inlineSmallDelta(k entry.Kind, v *configsyncv1.TableVersio
 	}
 	for b := range r.Chunks {
 		if chunk.IsLast(b) && len(b) <= maxInlineDelta {
-			out.Delta, out.Trace = b, syncer.TracedChangesToProto(s.tables.SampledChanges(k, have, r.Version), time.Now())
+			out.Delta, out.Trace = b, syncer.ChangeTraceToProto(s.tables.SampledChanges(k, have, r.Version), time.Now())
 			out.Version = &configsyncv1.TableVersion{
 				Kind: v.GetKind(), DataVersion: syncer.VersionToProto(r.Version), Sum: r.TableHash,
 			}
@@ -266,7 +266,7 @@ func (s *SyncService) prepareTransfer(k entry.Kind, have *configsyncv1.TableVers
 			Kind: syncer.KindToProto(k), DataVersion: syncer.VersionToProto(r.Version), Sum: r.TableHash,
 		},
 		Full: r.Full, Unchanged: r.Unchanged, Epoch: epoch,
-		Trace: syncer.TracedChangesToProto(s.tables.SampledChanges(k, version, r.Version), time.Now()),
+		Trace: syncer.ChangeTraceToProto(s.tables.SampledChanges(k, version, r.Version), time.Now()),
 	}
 	return h, r.Chunks, nil
 }

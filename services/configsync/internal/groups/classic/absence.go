@@ -91,7 +91,7 @@ func (g *group) expectsReconnect() bool {
 	return false
 }
 
-// expireAbsentMembers forgets the consumers that have not returned, and reports whether the list of members may have changed.
+// expireAbsentMembers forgets the consumers that have not returned, and reports whether the members may have changed.
 func (g *group) expireAbsentMembers(now int64) bool {
 	lingered := len(g.lostProxyMembers)
 	maps.DeleteFunc(g.lostProxyMembers, func(_ string, l lostProxyMember) bool { return now >= l.expiresAt })

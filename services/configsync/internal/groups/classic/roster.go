@@ -166,7 +166,6 @@ func trimToSize[M proto.Message](all []M) []M {
 	return all
 }
 
-// distinctSubscriptions returns the different subscriptions of a group's consumers.
 func (g *group) distinctSubscriptions() []*pulledTopic {
 	type key struct {
 		topic, expression string

@@ -35,7 +35,7 @@ func (r *rig) checkRebuilt() {
 		g.mu.Lock() // else nothing orders these reads before the next sweep
 		defer g.mu.Unlock()
 		for _, sub := range g.subs {
-			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), ProxyAndClientIDs: sub.replayCallers.sortedIDs()}
+			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), ProxyAndClientIDs: sub.replayCallers.ids()}
 			for _, q := range sub.queues {
 				x.Queues = append(x.Queues, q.forSnapshot())
 			}
@@ -49,7 +49,8 @@ func (r *rig) checkRebuilt() {
 	r.must(err)
 	got, want := rebuilt.EncodeOldFormat(head, 3), live.EncodeOldFormat(head, 3)
 	r.check(bytes.Equal(got, want), "the file gives\n%x, but the session has\n%x", got, want)
-	r.check(bytes.Equal(rebuilt.Meta.AppendChanges(nil, true), s.groupMeta.AppendChanges(nil, true)), "the notes differ")
+	r.check(bytes.Equal(rebuilt.Meta.AppendChanges(nil, true), s.groupMeta.AppendChanges(nil, true)),
+		"the notes differ")
 }
 
 // TestBaseAndChangesGiveTheState adds to the walk of one group: renewing members of other groups in two topics with two

@@ -37,8 +37,8 @@ func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Sn
 	return nil
 }
 
-// queueEndAtLogOffset returns the end that a queue had at an offset of the log. A new master shows the last messages before its
-// epoch only after a moment, so an end below the offset that a classic consumer wants is asked for again.
+// queueEndAtLogOffset returns the end that a queue had at an offset of the log. A new master shows the last messages
+// before its epoch only after a moment, so an end below the offset that a classic consumer wants is asked for again.
 func (s *session) queueEndAtLogOffset(ctx context.Context, q groupQueue, logEnd, wanted int64) (int64, error) {
 	if logEnd <= 0 { // To List, 0 means the complete log.
 		return 0, nil

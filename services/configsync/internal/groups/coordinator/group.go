@@ -123,8 +123,8 @@ func (g *group) sweep(now int64, out *sweepResult) {
 // sweptAtOnce is how many subscriptions a sweep visits before it lets the calls of the group in.
 const sweptAtOnce = 128
 
-// sweepSubscriptions sweeps the subscriptions, and returns the time after that. It releases the group's lock in between, as
-// a lite group may have thousands of them.
+// sweepSubscriptions sweeps the subscriptions, and returns the time after that. It releases the group's lock in
+// between, as a lite group may have thousands of them.
 func (g *group) sweepSubscriptions(now int64, out *sweepResult) int64 {
 	count := 0
 	for _, sub := range g.subs {

@@ -90,7 +90,8 @@ func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	for key, offsets := range s.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets(entry.OffsetKey(topic, "")) {
 		_, other, _ := entry.SplitOffsetKey(key)
 		at, _ := offsets.Get(0)
-		if at.Offset >= first && !s.groupMeta.Losses.KnowsStartOffset(groupmeta.Queue{Group: other, Topic: topic}, false) {
+		if at.Offset >= first &&
+			!s.groupMeta.Losses.KnowsStartOffset(groupmeta.Queue{Group: other, Topic: topic}, false) {
 			return false
 		}
 	}
@@ -126,7 +127,8 @@ func (c *Coordinator) LagAndLoss(
 		return lag, removed
 	}
 	q := groupQueue{name, topic, at.Queue}
-	if s.groupMeta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
+	if s.groupMeta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) ||
+		s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}
 	return lag, s.countRetentionLoss(q, at.ResetEpoch, begin, unfinished)

@@ -96,7 +96,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	return ld.adoptRestore(ctx, found.newest)
 }
 
-// mergeActingSnapshots adds what slaves have done in this leader's place while it hung, or while they could not reach it.
+// mergeActingSnapshots adds what slaves have done in this leader's place while it hung or was unreachable.
 func (ld *leader) mergeActingSnapshots(ctx context.Context) {
 	found := ld.coordinator.gatherSnapshots(ctx)
 	for _, other := range append(found.sameEpoch, found.newest) {

@@ -34,7 +34,7 @@ type leaseCall struct {
 	lease           *inflight.Lease
 	lite            liteLeaseCall // set in a request for lite topics, for which lease is only a template
 	leasedRuns      []*configsyncv1.LeasedRun
-	repeatsAnswer   bool          // the runs repeat the answer to an earlier request
+	isRepeatCall    bool          // the runs repeat the answer to an earlier request
 	leasedAt        time.Time     // when the call got its messages
 	waitListElement *list.Element // its place in the wait queue; nil: the call does not wait
 	woken           chan struct{}
@@ -77,7 +77,7 @@ func (c *Coordinator) lease(
 			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch,
 			Key:         s.receipts.issuers[s.epoch].SigningKey,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.leasedAt.Sub(began))),
-			Repeated: w.repeatsAnswer, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
+			Repeated: w.isRepeatCall, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
 			Lite: req.GetLite(), LostLiteTopics: w.lite.lostTopics,
 		})
 	}
@@ -122,7 +122,7 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 			}
 		}
 	}
-	if w.repeatsAnswer = len(w.leasedRuns) > 0; w.repeatsAnswer || w.tryLease(now) || req.GetWait().AsDuration() == 0 {
+	if w.isRepeatCall = len(w.leasedRuns) > 0; w.isRepeatCall || w.tryLease(now) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
 	return w, w.enqueue()
@@ -154,8 +154,9 @@ func (in *waitQueue) newLeaseCall(now int64, req *configsyncv1.LeaseRequest) (*l
 	if in.consumeDeniedErr != nil {
 		return nil, in.consumeDeniedErr
 	}
-	if req.GetQueueId() >= in.readQueueCount {
-		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), in.readQueueCount)
+	if req.GetQueueId() >= in.numReadQueues {
+		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues",
+			req.GetQueueId(), in.numReadQueues)
 	}
 	l, m, err := in.newLease(now, req.GetTopic(), req)
 	return &leaseCall{waitQueue: in, req: req, lease: l, member: m}, err

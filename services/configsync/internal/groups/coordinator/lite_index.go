@@ -172,8 +172,9 @@ func (lg *liteGroup) countRemovedUnread(update liteBoundsUpdate) {
 	}
 }
 
-// forgetLiteTopics drops all that the session knows of the light queues of lite topics that are deleted. It comes before the
-// removal of their offsets, which a subscription would commit again. Members keep the names that they subscribe to.
+// forgetLiteTopics drops all that the session knows of the light queues of lite topics that are deleted. It comes
+// before the removal of their offsets, which a subscription would commit again. Members keep the names that they
+// subscribe to.
 func (s *session) forgetLiteTopics(topics ...string) {
 	gone := make(map[string]bool, len(topics))
 	for _, topic := range topics {

@@ -51,7 +51,8 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 		other.wake()
 	}
 	lg.repeatReceive(now, w)
-	if w.repeatsAnswer = len(w.leasedRuns) > 0; w.repeatsAnswer || lg.tryLease(now, w) || req.GetWait().AsDuration() == 0 {
+	if w.isRepeatCall = len(w.leasedRuns) > 0; w.isRepeatCall || lg.tryLease(now, w) ||
+		req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
 	return w, w.enqueue()

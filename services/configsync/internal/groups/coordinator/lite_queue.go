@@ -99,6 +99,6 @@ func (sub *subscription) isLiteExpired(now int64) bool {
 		return idle > liteLinger && (due <= now || due == inflight.Never)
 	}
 	lg, name := sub.liteTopic()
-	return idle > idleTimeout && (lg == nil || lg.membership.ReaderCount(name) == 0) && q.FirstUnfinished() <= q.committed &&
-		q.Summarize(now, map[string]int32{}).InvisibleCount == 0
+	return idle > idleTimeout && (lg == nil || lg.membership.ReaderCount(name) == 0) &&
+		q.FirstUnfinished() <= q.committed && q.Summarize(now, map[string]int32{}).InvisibleCount == 0
 }

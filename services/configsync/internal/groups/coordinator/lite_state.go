@@ -17,7 +17,7 @@ func (lg *liteGroup) bindingSnapshotKey() string { return rocketmq.LiteQueue(lg.
 
 // addToSnapshot adds to a snapshot what has changed in the lite group, or all of it.
 func (lg *liteGroup) addToSnapshot(now int64, out *sweepResult) {
-	lg.addQueuesToSnapshot(now, lg.bindingSnapshotKey(), nil, 0, out)
+	lg.snapshotQueues(now, lg.bindingSnapshotKey(), nil, 0, out)
 	out.liteRows = lg.membership.AppendRows(out.liteRows, out.isFullSnapshot)
 }
 

@@ -165,7 +165,7 @@ func (g *group) describe(
 			resp.Queues = append(resp.Queues, q.fillProgress(now, &configsyncv1.GroupQueue{
 				Topic: sub.topicsBySource[q.source], QueueId: q.id, Floor: q.FirstUnfinished(), Next: q.NextNew(),
 				End:      q.ReadableEnd(),
-				InFlight: sum.InvisibleCount, Due: sum.DueCount, MaxAttempts: sum.MaxAttempts, LockedBy: sum.OrderedHolder,
+				InFlight: sum.InvisibleCount, Due: sum.DueCount, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockHolder,
 			}))
 		}
 	}

@@ -298,8 +298,9 @@ func (s *session) loadConsumerState(
 	return nil
 }
 
-// queueEndsAtLogOffset returns the queues of a topic as they were at an offset of the log.
-func (s *session) queueEndsAtLogOffset(ctx context.Context, topic string, logOffset int64) (storageclient.BoundsByTopic, error) {
+func (s *session) queueEndsAtLogOffset(
+	ctx context.Context, topic string, logOffset int64,
+) (storageclient.BoundsByTopic, error) {
 	switch logOffset {
 	case 0: // To List, 0 means the complete log.
 		return storageclient.BoundsByTopic{}, nil

@@ -28,7 +28,7 @@ func (q *queue) observeStall(now int64) {
 	q.stallTimer.Observe(q.FirstUnfinished(), now)
 }
 
-func (q *queue) messageProgress(now, offset int64) *configsyncv1.MessageProgress {
+func (q *queue) progressAt(now, offset int64) *configsyncv1.MessageProgress {
 	p := q.Progress(now, offset)
 	return &configsyncv1.MessageProgress{
 		QueueOffset: offset, State: configsyncv1.MessageState(p.State), Attempts: p.Attempts, Failures: p.Failures,
@@ -40,10 +40,10 @@ func (q *queue) messageProgress(now, offset int64) *configsyncv1.MessageProgress
 func (q *queue) fillProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv1.GroupQueue {
 	d.Ordered = q.Ordered()
 	if q.OpenCount() > 0 {
-		d.Oldest, d.Stalled = q.messageProgress(now, q.FirstUnfinished()), q.stallTimer.Elapsed(q.FirstUnfinished(), now)
+		d.Oldest, d.Stalled = q.progressAt(now, q.FirstUnfinished()), q.stallTimer.Elapsed(q.FirstUnfinished(), now)
 	}
 	if offset, ok := q.MostFailedOffset(now); ok && offset != q.FirstUnfinished() {
-		d.MostFailed = q.messageProgress(now, offset)
+		d.MostFailed = q.progressAt(now, offset)
 	}
 	return d
 }
@@ -93,7 +93,7 @@ func (s *session) messageProgress(
 	s.withGroup(name, func(g *group) {
 		if sub, q := g.findQueue(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
 			sub.applyTables()
-			p.Progress = q.messageProgress(s.now(), offset)
+			p.Progress = q.progressAt(s.now(), offset)
 		}
 	})
 	return p

@@ -53,7 +53,7 @@ type replayCallers struct {
 	blockedUntil int64            // before this time its ordered queues lease nothing
 }
 
-func (c *replayCallers) sortedIDs() []uint64 { return slices.Sorted(maps.Keys(c.lastCallAt)) }
+func (c *replayCallers) ids() []uint64 { return slices.Sorted(maps.Keys(c.lastCallAt)) }
 
 // replayTimeout is how long the members of the awaited callers get for their next settlement.
 func (c *replayCallers) replayTimeout() int64 {

@@ -145,7 +145,7 @@ func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.
 			continue
 		}
 		// Neighbouring settlements of one subscription are applied together, before any waiting call is served.
-		s.withReceiptSettler(all.receipt, all.mayBeLostInCrash && provesDelivery(all.settlement), func(at receiptSettler) {
+		s.withReceiptSettler(all.receipt, all.inRecovery && provesDelivery(all.settlement), func(at receiptSettler) {
 			all.settle(at)
 			for more = all.next(); more && all.receiptErr == nil && at.coversReceipt(all.receipt); more = all.next() {
 				all.settle(at)
@@ -162,11 +162,11 @@ type settleIterator struct {
 	predatesLiteExpiry map[int]bool
 
 	// The following fields describe the current settlement.
-	index            int32
-	settlement       *configsyncv1.Settlement
-	receipt          receipt.Receipt
-	receiptErr       error // why its handle does not count
-	mayBeLostInCrash bool  // it may be about a delivery that a crash has lost
+	index      int32
+	settlement *configsyncv1.Settlement
+	receipt    receipt.Receipt
+	receiptErr error // why its handle does not count
+	inRecovery bool  // it may be about a delivery that a crash has lost
 }
 
 // next moves to the next settlement that is not refused yet, if there is one.
@@ -175,7 +175,7 @@ func (rs *settleIterator) next() bool {
 		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
 			rs.settlement = rs.req.GetSettlements()[rs.index]
 			rs.receipt, rs.receiptErr = rs.session.receipts.verifyInLog(rs.settlement.GetHandle())
-			rs.mayBeLostInCrash = rs.session.inCrashRecovery() && !rs.predatesLiteExpiry[int(rs.index)]
+			rs.inRecovery = rs.session.inCrashRecovery() && !rs.predatesLiteExpiry[int(rs.index)]
 			return true
 		}
 	}
@@ -183,7 +183,7 @@ func (rs *settleIterator) next() bool {
 }
 
 func (rs *settleIterator) settle(at receiptSettler) {
-	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.mayBeLostInCrash); {
+	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.inRecovery); {
 	case err != nil:
 		rs.refuse(err)
 	case ordered:
@@ -342,7 +342,7 @@ func (c *receiptSettler) skipFiltered(
 			q.ReturnUnsent(offset, r.Delivery, false)
 		}
 	default:
-		if first := min(req.GetMinQueueOffset(), q.ReadableEnd()); first > q.FirstUnfinished() { // The known bounds are stale.
+		if first := min(req.GetMinQueueOffset(), q.ReadableEnd()); first > q.FirstUnfinished() { // The bounds are old.
 			c.sub.setBounds(c.sub.topicsBySource[r.Source],
 				map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.ReadableEnd()}})
 		}

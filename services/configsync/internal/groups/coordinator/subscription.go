@@ -285,7 +285,7 @@ func (sub *subscription) addToSnapshot(now int64, out *sweepResult) {
 	if sub.isIdleLite() && sub.snapshotWriter != nil && !out.isFullSnapshot && !sub.queues[0].HasChanges() {
 		return
 	}
-	sub.addQueuesToSnapshot(now, sub.topic(), sub.queues, sub.lastRetryLogEnd, out)
+	sub.snapshotQueues(now, sub.topic(), sub.queues, sub.lastRetryLogEnd, out)
 }
 
 // countFiltered counts messages that the group's filter has finished.

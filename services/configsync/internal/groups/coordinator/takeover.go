@@ -54,7 +54,7 @@ func (t *takeoverState) setStampsFrom(from *snapshot.Snapshot, role storageclien
 	}
 }
 
-// startFromSnapshots starts the session from snapshots, as far as they count in the present log. s.epochHistory must be set.
+// startFromSnapshots applies snapshots as far as they count in the present log. s.epochHistory must be set.
 func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
 	from := found.newest
 	hasOffsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
@@ -264,8 +264,7 @@ func (s *session) resumeSubscription(x snapshot.Subscription, members map[string
 	}
 }
 
-// receiptSigningKey derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do
-// not.
+// receiptSigningKey derives from an epoch's random id, which later masters know and a proxy's clients do not.
 func (s *session) receiptSigningKey(e epochs.Entry) uint64 {
 	return xxhash.Sum64(fmt.Appendln(nil, s.opts.Cluster, s.opts.BrokerName, e.Epoch, e.ID))
 }

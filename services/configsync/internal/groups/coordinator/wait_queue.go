@@ -23,7 +23,7 @@ type waitQueue struct {
 	dueTimer    *time.Timer           // serves the waiters when a message becomes due
 
 	groupConfig      *entry.GroupConfig
-	readQueueCount   int32
+	numReadQueues    int32
 	consumeDeniedErr error // why the group may not read
 
 	snapshotWriter *inflight.Writer // nil: no snapshot has this subscription yet
@@ -40,11 +40,11 @@ func (in *waitQueue) setConfig(groups *table.Table) {
 // setReadAccess stores the number of read queues, and the reason why the group may not read the topic, if there is one.
 func (in *waitQueue) setReadAccess(topic string, queues int32) {
 	name := in.group.name
-	in.readQueueCount, in.consumeDeniedErr = queues, nil
+	in.numReadQueues, in.consumeDeniedErr = queues, nil
 	if !in.groupConfig.ConsumeEnable {
 		in.consumeDeniedErr = errDisabled.With("group", name).
 			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
-	} else if in.readQueueCount == 0 {
+	} else if in.numReadQueues == 0 {
 		in.consumeDeniedErr = errNoPermission.With("topic", topic).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", topic)
 	}
@@ -60,10 +60,10 @@ func (in *waitQueue) wakeMatching(which func(*leaseCall) bool) {
 	}
 }
 
-// addQueuesToSnapshot adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
-func (in *waitQueue) addQueuesToSnapshot(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
+// snapshotQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
+func (in *waitQueue) snapshotQueues(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
 	x := snapshot.Subscription{
-		Group: in.group.name, Topic: topic, ProxyAndClientIDs: in.replayCallers.sortedIDs(), LastRetryLogEnd: retryLogEnd,
+		Group: in.group.name, Topic: topic, ProxyAndClientIDs: in.replayCallers.ids(), LastRetryLogEnd: retryLogEnd,
 	}
 	isBase := out.isFullSnapshot || in.snapshotWriter == nil
 	if isBase {

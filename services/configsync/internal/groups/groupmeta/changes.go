@@ -31,7 +31,6 @@ func (n *changeTrackingMap[K, V]) load(key K) V {
 	return n.entries[key]
 }
 
-// lockAndRemove is remove for a caller without the lock.
 func (n *changeTrackingMap[K, V]) lockAndRemove(key K) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

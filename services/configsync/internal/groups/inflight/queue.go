@@ -117,7 +117,7 @@ func (q *Queue) NextNew() int64 { return q.next }
 // ReadableEnd is the offset after the last readable message.
 func (q *Queue) ReadableEnd() int64 { return q.end }
 
-// OpenCount is the number of unfinished offsets below Next.
+// OpenCount is the number of unfinished offsets below NextNew.
 func (q *Queue) OpenCount() int { return len(q.openEntries) }
 
 // Ordered reports whether the queue hands out one batch at a time.
@@ -271,7 +271,7 @@ func (q *Queue) RecheckDeadlines() { q.nextDeadline = 0 }
 // Summary describes the open offsets.
 type Summary struct {
 	InvisibleCount, DueCount, MaxAttempts int32
-	OrderedHolder                         string
+	LockHolder                            string
 }
 
 // Summarize counts the invisible and the due messages. It also adds to held how many messages each member holds.
@@ -287,7 +287,7 @@ func (q *Queue) Summarize(now int64, held map[string]int32) (s Summary) {
 		if e.lease != nil && e.lease.Member != nil {
 			held[e.lease.Member.ID]++
 			if q.ordered {
-				s.OrderedHolder = e.lease.Member.ID
+				s.LockHolder = e.lease.Member.ID
 			}
 		}
 	}

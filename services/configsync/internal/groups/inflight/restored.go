@@ -20,8 +20,8 @@ func (q *Queue) AppendForBackup(b []byte, now int64) []byte {
 	return b
 }
 
-// ReadFromBackup reads what AppendForBackup has written at a time of the reader's clock, which may be negative. The result
-// continues a reset epoch, and is meant for [Queue.Merge]. Errors are in the reader.
+// ReadFromBackup reads what AppendForBackup has written at a time of the reader's clock, which may be negative. The
+// result continues a reset epoch, and is meant for [Queue.Merge]. Errors are in the reader.
 func ReadFromBackup(from *packed.Reader, written int64, resetEpoch uint32) Queue {
 	r := Reader{Reader: from}
 	q := Queue{resetEpoch: resetEpoch, next: r.readInt(maxSaved), ordered: r.readInt(1) == 1}

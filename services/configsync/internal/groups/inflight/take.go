@@ -288,8 +288,8 @@ func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []LeasedRa
 }
 
 // SkipFiltered applies the result of a filter over [from, to): matches, ascending and within that range, pass it. The
-// other offsets of the delivery are finished. Where the range reaches beyond Next, the delivery gets the matches there,
-// and the rest is finished too. It returns the matches that the delivery holds.
+// other offsets of the delivery are finished. Where the range reaches beyond NextNew, the delivery gets the matches
+// there, and the rest is finished too. It returns the matches that the delivery holds.
 func (q *Queue) SkipFiltered(now int64, delivery uint64, from, to int64, matches []int64) (held []int64) {
 	var l *Lease
 	first, _ := q.findEntry(from)

@@ -45,7 +45,7 @@ type SubscriptionChange struct {
 	ReplacesAll bool
 	// ProxyCopyID names the proxy's copy through which the change comes; 0: there is none.
 	ProxyCopyID uint64
-	// BacklogAgeByTopic has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
+	// BacklogAgeByTopic has the names of a ProxyCopy from the proxy's backlog, with the time since their change.
 	BacklogAgeByTopic map[string]int64
 }
 

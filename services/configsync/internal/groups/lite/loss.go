@@ -60,8 +60,8 @@ func (m *Member) LostTopicCursor() uint64 {
 	return uint64(m.incarnationID)<<32 | uint64(m.lastLossNoticeSeq)
 }
 
-// TopicsLostSince returns the lite topics in which the member is Lost, and about which there is a notice after a cursor. A
-// cursor that is not from this record is before all notices.
+// TopicsLostSince returns the lite topics in which the member is Lost, and about which there is a notice after a
+// cursor. A cursor that is not from this record is before all notices.
 func (m *Member) TopicsLostSince(cursor uint64) (names []string) {
 	if uint32(cursor>>32) != m.incarnationID {
 		cursor = 0

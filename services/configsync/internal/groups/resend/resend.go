@@ -150,7 +150,9 @@ func (s *resendCall) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r 
 }
 
 // putCopies stores the copies in order. Slaves confirm only the journal entries, which covers all earlier messages.
-func (s *resendCall) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
+func (s *resendCall) putCopies(
+	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter,
+) error {
 	n := &journalEntry{
 		CallID: rand.Text(), Group: req.GetGroup(), DLQQueueID: req.GetQueueId(), CopySearchStarts: map[string]int64{},
 	}

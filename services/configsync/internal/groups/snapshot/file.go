@@ -24,8 +24,8 @@ type File struct {
 	newest      atomic.Pointer[Snapshot]
 	changeCount *watermark.Mark
 	isUnsaved   atomic.Bool
-	// savedSize and checksum describe what the file is known to have. After a start or a failure the size is 0, and
-	// the file is written anew, because its end may be torn or may never reach the disk.
+	// savedSize and savedChecksum describe what the file is known to have. After a start or a failure the size is 0,
+	// and the file is written anew, because its end may be torn or may never reach the disk.
 	savedSize     int64
 	savedChecksum uint32
 	// hasRestoreFile says that a restore has left its file beside this one.

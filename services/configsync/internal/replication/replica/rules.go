@@ -109,8 +109,8 @@ func (r *Confirmer) waitRuleOf(change ChangeKind) waitRule {
 	return rules[change].noFailoverWait
 }
 
-// isAlreadyDoneError reports whether an error says that the table already is as the change wants it. Callers rely on that
-// answer, and it may stem from their own unconfirmed attempt, so it needs a confirmation too.
+// isAlreadyDoneError reports whether an error says that the table already is as the change wants it. Callers rely on
+// that answer, and it may stem from their own unconfirmed attempt, so it needs a confirmation too.
 func (c ChangeKind) isAlreadyDoneError(err error) bool {
 	if c == TopicDeletion || c == GroupDeletion {
 		return errdefs.ClassOf(err) == errdefs.NotFound

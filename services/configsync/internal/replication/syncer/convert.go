@@ -86,8 +86,8 @@ func historiesFromProto(lists []*configsyncv1.Lineage) []epochs.History {
 	return out
 }
 
-// TracedChangesToProto returns the wire form of the sampled changes in a transfer, or nil if there are none.
-func TracedChangesToProto(changes []tabletrace.SampledChange, sent time.Time) *configsyncv1.TransferTrace {
+// ChangeTraceToProto returns the wire form of the sampled changes in a transfer, or nil if there are none.
+func ChangeTraceToProto(changes []tabletrace.SampledChange, sent time.Time) *configsyncv1.TransferTrace {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -99,8 +99,8 @@ func TracedChangesToProto(changes []tabletrace.SampledChange, sent time.Time) *c
 	return out
 }
 
-// tracedChangesFromProto returns the sampled changes in a transfer, up to their bound.
-func tracedChangesFromProto(t *configsyncv1.TransferTrace) []tabletrace.SampledChange {
+// changeTraceFromProto returns the sampled changes in a transfer, up to their bound.
+func changeTraceFromProto(t *configsyncv1.TransferTrace) []tabletrace.SampledChange {
 	out := make([]tabletrace.SampledChange, min(len(t.GetChanges()), tabletrace.MaxChanges))
 	for i, c := range t.GetChanges()[:len(out)] {
 		out[i] = tabletrace.SampledChange{

@@ -49,8 +49,8 @@ func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
 	return se.waitsForStorage.Load() || se.offsetsMayWaitForLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }
 
-// applyDelta applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
-// master's: those may count truncated messages, and the table's version is what says in which log they count.
+// applyDelta applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of
+// the master's: those may count truncated messages, and the table's version is what says in which log they count.
 func (se *session) applyDelta(ctx context.Context, d *table.Delta) (table.MergeReport, error) {
 	tables := se.syncer.tables
 	own := tables.Snapshot(d.Kind).Version().State

@@ -142,7 +142,7 @@ func (s *Syncer) followMaster(ctx context.Context, addr string, a PeerStatus) er
 	if se.isListedByMaster {
 		if err := s.opts.SaveHistory(se.epochHistory); errors.Is(err, epochfile.ErrConflict) {
 			return err
-		} else if err != nil { // merge tries again before it needs the history.
+		} else if err != nil { // applyDelta tries again before it needs the history.
 			s.opts.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
 		}
 	}

@@ -177,7 +177,8 @@ func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 	for want, log := range map[bool]epochs.History{true: {{Epoch: epoch, ID: 1}}, false: nil} {
 		var own forcedTables
 		se := &session{syncer: &Syncer{tables: &own}, epochHistory: log}
-		_, err := se.applyDelta(t.Context(), &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})
+		_, err := se.applyDelta(t.Context(),
+			&table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})
 		if err != nil || own.forced != want {
 			t.Errorf("with the lineage %v, forced is %t: %v", log, own.forced, err)
 		}

@@ -106,7 +106,7 @@ func (t *transferTracer) record(ctx context.Context, m *transferStats, err error
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	kind := &t.byTable[m.Kind]
-	for _, c := range tracedChangesFromProto(m.header.GetTrace()) {
+	for _, c := range changeTraceFromProto(m.header.GetTrace()) {
 		if c.Version.Compare(m.FromVersion) > 0 && (err == nil || c.Version.Compare(kind.lastFailedVersion) > 0) {
 			t.tracer.RecordChange(ctx, m.Transfer, c)
 		}

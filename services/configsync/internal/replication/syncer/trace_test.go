@@ -35,7 +35,7 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)
 	header := &configsyncv1.TransferHeader{
 		Full: true, Version: &configsyncv1.TableVersion{Kind: KindToProto(entry.Topics)},
-		Trace: TracedChangesToProto([]tabletrace.SampledChange{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
+		Trace: ChangeTraceToProto([]tabletrace.SampledChange{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
 	}
 	ctx, dog := newWatchdog(t.Context(), time.Hour)
 	defer dog.end()

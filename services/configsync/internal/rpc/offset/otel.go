@@ -52,7 +52,8 @@ func (s *Service) RegisterMetrics(m metric.Meter) error {
 		s.storeTimeCache.fillOldestTimes(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
 		for i, g := range groups.lagGauges {
-			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messageCounts[i], a.messageCounts[i]) })
+			slices.SortFunc(lags,
+				func(a, b topicLag) int { return cmp.Compare(b.messageCounts[i], a.messageCounts[i]) })
 			for _, l := range lags[:min(len(lags), maxMetricSeries)] {
 				if i == lagCount || l.messageCounts[i] > 0 {
 					o.ObserveInt64(g, l.messageCounts[i], l.attributes())
@@ -91,7 +92,8 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache
 	defer cancel()
 	var all []topicLag
 	rows := &lagRowBuilder{
-		service: s, boundsCache: ends, waitingRetries: &waitingRetryCache{storage: s.queues}, liteRows: lite, unreadOnly: true,
+		service: s, boundsCache: ends, waitingRetries: &waitingRetryCache{storage: s.queues},
+		liteRows: lite, unreadOnly: true,
 	}
 	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)

@@ -43,7 +43,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	resp := &configsyncv1.ResetResponse{Offsets: saved.oldAndNewOffsets}
+	resp := &configsyncv1.ResetResponse{Offsets: saved.moves}
 	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
 		resp.UnconfirmedPeers = s.Coordinator.ReplicateReset(ctx, saved.resets[0], saved.resetEpoch)
 	}
@@ -52,9 +52,9 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 
 // resetResult is what a reset has done.
 type resetResult struct {
-	oldAndNewOffsets []*configsyncv1.ResetOffset
-	resets           []table.Reset // none after a dry run
-	resetEpoch       uint32
+	moves      []*configsyncv1.ResetOffset
+	resets     []table.Reset // none after a dry run
+	resetEpoch uint32
 }
 
 // resetTopic resets a group in the queues of a topic, or in one lite topic.
@@ -78,7 +78,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 		if have, ok := s.offsets.Offset(req.GetTopic(), req.GetGroup(), q); ok {
 			old = have.Offset
 		}
-		out.oldAndNewOffsets = append(out.oldAndNewOffsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
+		out.moves = append(out.moves, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
 		rs = append(rs, table.Reset{Topic: req.GetTopic(), Group: req.GetGroup(), QueueID: q, Offset: to})
 	}
 	switch {

@@ -74,7 +74,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		return nil, err
 	}
 	sum := &configsyncv1.ResetOffset{QueueId: allLiteTopics}
-	out := &resetResult{oldAndNewOffsets: []*configsyncv1.ResetOffset{sum}}
+	out := &resetResult{moves: []*configsyncv1.ResetOffset{sum}}
 	var rs []table.Reset
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		at, known := offsets[name]
