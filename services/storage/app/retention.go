@@ -59,7 +59,7 @@ func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.
 	return retention.AgeEvidence{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirstOffset: st.Upstream.FirstOffset}
 }
 
-// retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
+// retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.LogStartSeeder and
 // mastership.Retention.
 type retained struct{ *app }
 

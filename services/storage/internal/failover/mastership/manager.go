@@ -95,9 +95,9 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 		opts: o, log: log, slaveLinks: links, peers: o.newPeerSet(calls), checksummer: NewChecksummer(log),
 		stateFiles: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
 		inbox: make(chan actorEnvelope), runReturned: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
-		replicator: replicator, processID: randomID(), electorTickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
+		replicator: replicator, processID: randomID(), electorTickDue: syncx.NewWakeup(),
 		acks: links, witnessHeartbeatDue: syncx.NewWakeup(), soloConfirmDue: syncx.NewWakeup(),
-		tracedLinkFailures: map[string]bool{},
+		tracedLinkFailures: map[string]bool{}, state: State{upstreamID: epoch.None},
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks

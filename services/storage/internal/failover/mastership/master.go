@@ -34,8 +34,8 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	wg.Wait()
 }
 
-// pollForNewerMaster polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch
-// is over.
+// pollForNewerMaster polls the peers for a newer master, which does not contact this one by itself. It returns when the
+// epoch is over.
 func (m *Manager) pollForNewerMaster(ctx context.Context) {
 	t := time.NewTicker(peerPollInterval)
 	defer t.Stop()

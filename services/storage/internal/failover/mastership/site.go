@@ -274,7 +274,7 @@ func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (e
 	return err
 }
 
-// findRemoteUpstream returns the master that a node of the site that does not serve has to follow, or why there is none.
+// findRemoteUpstream returns the master that a node of the passive site has to follow, or why there is none.
 func (c *SiteController) findRemoteUpstream(ctx context.Context) (address string, err error) {
 	if !c.opts.Sites.hasStandby() { // It may be that no node calls this one when the generation comes back.
 		c.peers.Poll(ctx)

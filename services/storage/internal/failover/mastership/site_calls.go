@@ -150,8 +150,8 @@ func (c *SiteController) applySiteReport(n epoch.SiteReport, listed bool) {
 	c.adoptGeneration(c.state.site.AfterReport(c.state.Lineage, c.log.End(), n, listed))
 }
 
-// receiveSiteReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and a
-// candidate on the end of a fence, so these callers wait until the actor has saved the generation.
+// receiveSiteReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and
+// a candidate on the end of a fence, so these callers wait until the actor has saved the generation.
 func (c *SiteController) receiveSiteReport(ctx context.Context, r epoch.PromiseRequest) error {
 	n := r.Site
 	if n.Address == "" || !c.agreesOnSites(n) {

@@ -165,7 +165,7 @@ func (c *SiteController) sendClaimToOldUpstream(ctx context.Context) {
 	c.node.updateState(func(s *State) { s.unlistedByUpstream = omits })
 }
 
-// fetchUpstreamState returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
+// fetchUpstreamState asks the node at master.address. ok says that it responds, has this log and is none of ha.peers.
 func (c *SiteController) fetchUpstreamState(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
 	addr := c.opts.MasterAddress
 	if addr == "" || c.opts.MasterIsRocketMQ || slices.Contains(c.opts.Peers, addr) {

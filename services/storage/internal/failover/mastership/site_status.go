@@ -115,7 +115,8 @@ func (c *SiteController) standbyHasLostData() bool {
 	site := c.state.site
 	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remoteNode) bool {
 		isOlder := site.IsNewerThanLog(r.state.Epochs) && !site.IsNewerThanLog(c.state.Lineage.Epochs)
-		return c.isConfiguredRemote(r.address) && r.lastCallErr == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
+		return c.isConfiguredRemote(r.address) && r.lastCallErr == nil && r.responds() &&
+			(len(r.state.Epochs) == 0 || isOlder)
 	})
 }
 

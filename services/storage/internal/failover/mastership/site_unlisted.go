@@ -40,7 +40,8 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	up := st.Upstream
 	isNew := up.ConnectCount != w.askedAtConnectCount
-	if !c.opts.mayBeUnlistedStandby() || st.Role.IsMaster() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
+	if !c.opts.mayBeUnlistedStandby() || st.Role.IsMaster() || st.upstreamID == epoch.None ||
+		!isNew && !st.site.Unlisted {
 		return
 	}
 	if isNew {
@@ -62,7 +63,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 	})
 }
 
-// isUnlistedStandby reports whether this node is a standby without ha.standby, by the poll r or else by the saved record.
+// isUnlistedStandby reports whether this node is a standby without ha.standby, by the poll r or else the saved record.
 func (c *SiteController) isUnlistedStandby(r pollResult) bool {
 	if !c.opts.mayBeUnlistedStandby() {
 		return false

@@ -49,8 +49,8 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 	}
 }
 
-// findAndFollowUpstream follows the configured upstream, or the writable master that the peers name when there is none or it does
-// not serve.
+// findAndFollowUpstream follows the configured upstream, or the writable master that the peers name when there is none
+// or it does not serve.
 func (m *Manager) findAndFollowUpstream(ctx context.Context, master string) error {
 	switch {
 	case m.State().site.Elsewhere:
@@ -141,7 +141,7 @@ func (m *Manager) copyRestOfBetterLog(ctx context.Context, addr string, nodeID i
 	return err
 }
 
-// markCompleteWhenCaughtUp waits until the log is flushed up to want, the master's end at the handshake, and saves that.
+// markCompleteWhenCaughtUp first waits until the log is flushed up to want, the master's end at the handshake.
 func (m *Manager) markCompleteWhenCaughtUp(ctx context.Context, l epoch.Lineage, want int64) {
 	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
 		return
@@ -216,5 +216,5 @@ func (m *Manager) recordLinkDown(err error) {
 	if r := (*linkRefusedError)(nil); errors.As(err, &r) {
 		state = replication.LinkRefused
 	}
-	m.updateUpstream(func(up *UpstreamLink) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
+	m.updateUpstream(func(u *UpstreamLink) { u.State, u.Reason, u.Remedy = state, reasonOf(err), remedyOf(err) }, "")
 }

@@ -51,7 +51,7 @@ type State struct {
 	// DifferingPeerRequiredSlaves is ha.required of the peers that have another one than this node, by brokerId, at the
 	// last poll of a master.
 	DifferingPeerRequiredSlaves map[int64]int
-	// UnreachableSlaveRemedies are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
+	// UnreachableSlaveRemedies are for the slaves that follow and do not answer at their addresses, by brokerId.
 	UnreachableSlaveRemedies map[int64]string
 	// UnreachedPeers are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	UnreachedPeers []string

@@ -14,8 +14,8 @@ import (
 )
 
 // The span "master change" lasts from the old master's last sign of life to the new master's first write. The actor
-// holds it in Manager.masterChangeSpan, and gives it to the candidate's task as the parent of its steps. When the epoch has
-// begun, the master's task takes the span over and ends it.
+// holds it in Manager.masterChangeSpan, and gives it to the candidate's task as the parent of its steps. When the epoch
+// has begun, the master's task takes the span over and ends it.
 
 const epochKey = attribute.Key("tandem.epoch")
 

@@ -19,8 +19,8 @@ type BrokerGroup struct{ Cluster, Name string }
 
 func (b BrokerGroup) String() string { return b.Name + " of " + b.Cluster }
 
-// owningGroup returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost.
-// The backup does not count, as it may be older than a ReassignFolder.
+// owningGroup returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is
+// lost. The backup does not count, as it may be older than a ReassignFolder.
 func (f *Files) owningGroup() BrokerGroup {
 	l, _, backup, err := f.readLineage()
 	if err != nil || backup {

@@ -12,8 +12,8 @@ import (
 // locateEvery is the pause between two calls of resolveMasterAddress.
 const locateEvery = 10 * time.Second
 
-// resolveMasterAddress asks again at the address of a master that did not answer there at its first call, as when the name of a
-// new container did not resolve yet. A later probe needs the IP address.
+// resolveMasterAddress asks again at the address of a master that did not answer there at its first call, as when the
+// name of a new container did not resolve yet. A later probe needs the IP address.
 func (k *Service) resolveMasterAddress(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
 	if !r.IsServingMaster || r.Action != epoch.WitnessRead || r.ProcessID == 0 ||
 		p.cloneChecker.CheckWithoutProbe(callerOf(r)) == clonecheck.Listed {

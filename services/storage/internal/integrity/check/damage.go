@@ -29,7 +29,7 @@ const consumerStopTTL = time.Minute
 
 const (
 	maxPlaces       = 4096 // bounds a DamageList
-	listedAtEachEnd = 8    // is how many of the first and of the last places Known lists
+	listedAtEachEnd = 8    // is how many of the first and of the last places Summary lists
 )
 
 // DamagedPlace is one damaged place.
@@ -68,7 +68,7 @@ func (p DamagedPlace) key() placeKey {
 
 // DamageList has the known damaged places of this node's log and queues. All methods may be called concurrently.
 //
-// The recovery, the dispatcher, scrubs and the Inspector add places. Complete scrubs, repairs and truncations remove
+// The recovery, the dispatcher, scrubs and inspections add places. Complete scrubs, repairs and truncations remove
 // them. The list is in memory, so after a restart a read or a scrub must find older damage again. Places beyond
 // maxPlaces are only counted, and that count may be too high.
 type DamageList struct {

@@ -14,8 +14,8 @@ const (
 	maxWaiting = 256
 )
 
-// DamageInspector examines the places at which reads have failed, and lists those that are damaged. So a wrong offset or a
-// race with retention is not taken for damage. All methods may be called concurrently.
+// DamageInspector examines the places at which reads have failed, and lists those that are damaged. So a wrong offset
+// or a race with retention is not taken for damage. All methods may be called concurrently.
 type DamageInspector struct {
 	damage          *DamageList
 	scrubber        *Scrubber
@@ -24,7 +24,7 @@ type DamageInspector struct {
 	suspectOffsets  chan int64
 }
 
-// NewDamageInspector makes an Inspector.
+// NewDamageInspector makes a DamageInspector.
 func NewDamageInspector(registry *DamageList, checks *Scrubber, log *slog.Logger) *DamageInspector {
 	return &DamageInspector{
 		damage: registry, scrubber: checks, log: log,

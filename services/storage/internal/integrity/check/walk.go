@@ -91,7 +91,7 @@ type walk struct {
 	reportedDamage     []Finding // the reported ranges, sorted by offset
 	matcher            *unitMatcher
 	nextProgressOffset int64 // progress is due from this offset on
-	// stopsAfter, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
+	// stopsAfter, unless nil, is called for every record and damaged range that was passed; true ends the walk.
 	stopsAfter func(start, end int64) bool
 }
 

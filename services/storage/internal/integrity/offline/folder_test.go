@@ -133,7 +133,8 @@ func TestTornEnds(t *testing.T) {
 		t.Errorf("after a crash: %+v, %+v", r, found)
 	}
 	write(fsys, end-40, "xxxxx")
-	if r, found := inspect(t, fsys, "/s"); r.DamageCount == 0 || found[1].Kind != check.BadRecord || found[1].End != end {
+	if r, found := inspect(t, fsys, "/s"); r.DamageCount == 0 || found[1].Kind != check.BadRecord ||
+		found[1].End != end {
 		t.Errorf("the last record, which was durable: %+v, %+v", r, found)
 	}
 }

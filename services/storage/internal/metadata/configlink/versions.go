@@ -26,7 +26,7 @@ type versionTracker struct {
 	// copy them: else the loss of a master just after a change would keep every slave from leading.
 	pendingCommit *storagev1.TableVersions
 	pendingSince  time.Time
-	// committedSinceProbe has what commitConfirmed has committed since the last probe. A running probe may show older ones.
+	// committedSinceProbe has the versions of commitConfirmed since the last probe. A running probe may show older ones.
 	committedSinceProbe *storagev1.TableVersions
 
 	// A master keeps the committed version of the offsets for leaderlessTimeout, from leaderlessSince on.
@@ -68,8 +68,8 @@ func (n *versionTracker) observe(now time.Time, role StorageRole, f probeResult)
 	n.pendingCommit, n.pendingSince = f.versions, now
 }
 
-// commitConfirmed commits the versions of an operator's change at once, because enough config sync nodes have saved them. No
-// earlier probe can lower them again. It reports false if a later master has committed versions.
+// commitConfirmed commits the versions of an operator's change at once, because enough config sync nodes have saved
+// them. No earlier probe can lower them again. It reports false if a later master has committed versions.
 func (n *versionTracker) commitConfirmed(number int64, versions *storagev1.TableVersions) bool {
 	if n.committed.GetEpoch() > number {
 		return false
@@ -136,7 +136,7 @@ func (n *versionTracker) isLocalBehind() bool {
 	return tableversion.FindOutdated(n.local, n.committed.GetVersions()).Any()
 }
 
-// isTooStaleToLead reports whether the local config sync node has shown that it lacks changes which keep it from leading.
+// isTooStaleToLead reports whether the local config sync node has shown that it lacks changes which a leader needs.
 func (n *versionTracker) isTooStaleToLead() bool {
 	lacks := tableversion.FindOutdated(n.local, n.committed.GetVersions())
 	return n.local != nil && (lacks.Topics || lacks.Groups || lacks.Accounts || lacks.ConfirmedOffsets)

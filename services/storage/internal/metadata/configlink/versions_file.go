@@ -70,8 +70,8 @@ func (l *Link) runSaver(ctx context.Context) {
 	}
 }
 
-// SaveVersions returns nil when the disk has the committed versions, apart from the version of the consumer offsets. Callers
-// that wait at the same time share one write.
+// SaveVersions returns nil when the disk has the committed versions, apart from the version of the consumer offsets.
+// Callers that wait at the same time share one write.
 func (l *Link) SaveVersions(ctx context.Context) error {
 	if l.versionsFile == nil {
 		return nil

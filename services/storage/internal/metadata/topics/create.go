@@ -60,8 +60,8 @@ func (cs *topicCreations) end(topic string, c *topicCreation, err error, abandon
 	close(c.done)
 }
 
-// createTopic has config sync create a topic, and waits until the view has seen that. Without wait, it returns at once if
-// the topic is already being created.
+// createTopic has config sync create a topic, and waits until the view has seen that. Without wait, it returns at once
+// if the topic is already being created.
 func (v *View) createTopic(ctx context.Context, topic string, wait bool) error {
 	if err := v.opts.CheckWritable(); err != nil {
 		return err

@@ -119,8 +119,8 @@ type stageTimes struct {
 	prevAppendBegan, prevAppendEnded time.Time
 }
 
-// takeUntracedStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist.
-// The messages of a batch that arrive together share their spans.
+// takeUntracedStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans
+// exist. The messages of a batch that arrive together share their spans.
 func (t *Tracer) takeUntracedStageTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,16 +14,16 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
 
-// commitsMemory bounds the bytes of CommittedHalfIndex. That is room for 1.2 million half messages, more than the index of
-// waiting messages remembers.
+// commitsMemory bounds the bytes of CommittedHalfIndex. That is room for 1.2 million half messages, more than the index
+// of waiting messages remembers.
 const commitsMemory = 32 << 20
 
 // isHalf reports whether a record is a half message. No window has those: their duplicates are dropped at the commit.
 func isHalf(v *record.View) bool { return string(v.Topic) == rocketmq.TopicTransactionHalf }
 
-// CommittedHalfIndex looks up delivered half messages by their identity. An entry does not expire, because a transaction
-// may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must not be
-// called concurrently.
+// CommittedHalfIndex looks up delivered half messages by their identity. An entry does not expire, because a
+// transaction may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must
+// not be called concurrently.
 type CommittedHalfIndex struct {
 	table  *table
 	seed   uint64

@@ -1,6 +1,6 @@
 // Package dedup finds the first copy of a message that is put again, so that a master stores it once.
 //
-//	put ─▶ ScanLogFor ─▶ FindDuplicates: same put id? ─ no ─▶ same message in the window? ─ no ─▶ append ─▶ IndexStored
+//	put ─▶ ScanLogFor ─▶ FindDuplicates: same put id? ─ no ─▶ same message in a window? ─ no ─▶ append ─▶ IndexStored
 //	                                       │ yes                        │ yes
 //	                                       └────────▶ the first copy ◀──┘
 //

@@ -193,7 +193,8 @@ func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
 	for _, stall := range []time.Duration{0, time.Minute + time.Second} {
 		r.check.Put = Put{HasPutIDs: true, Now: r.now.Add(stall)}
 		r.check.FirstTryTime = FirstTryTime(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
-		if from := r.putIDs.searchStartOffset(r.check.FirstTryTime); from > first[0] || r.log.End()-from > r.log.End()/8 {
+		if from := r.putIDs.searchStartOffset(r.check.FirstTryTime); from > first[0] ||
+			r.log.End()-from > r.log.End()/8 {
 			t.Errorf("after %v the reading begins at %d of %d", stall, from, r.log.End())
 		}
 	}

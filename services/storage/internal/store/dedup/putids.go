@@ -48,7 +48,7 @@ type putIDIndex struct {
 	observedRetries []entry // retries in the log that the table lacks
 }
 
-// searchStartOffset returns the log offset from which to search for a first try that was stored at a time, in ms, or later.
+// searchStartOffset returns where to begin the search for a first try that was stored at a time, in ms, or later.
 func (p *putIDIndex) searchStartOffset(time int64) int64 {
 	limit := p.log.End() - maxLookBack
 	return max(p.log.offsetAtTime(time), limit-limit%p.log.FileSize())

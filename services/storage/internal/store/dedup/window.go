@@ -47,7 +47,7 @@ type windowIndex struct {
 	table                *table
 	files                *windowFiles
 	windows              *Windows                 // nil: nothing is loaded
-	indexedWindows       map[string]time.Duration // the lengths that are complete without backfill; never changed in place
+	indexedWindows       map[string]time.Duration // the lengths that need no backfill; never changed in place
 	seed                 uint64
 	scannedTo            int64
 	lastRecord           recordFingerprint // identifies the record before scannedTo

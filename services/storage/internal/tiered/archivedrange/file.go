@@ -52,8 +52,8 @@ func Open(o Options) (*Tracker, error) {
 	return k, nil
 }
 
-// loadRestoredParentArchives records the parent archives of a restored folder before its log has an epoch. An empty node may
-// copy that log and become its first master, and would otherwise begin the archive without them.
+// loadRestoredParentArchives records the parent archives of a restored folder before its log has an epoch. An empty
+// node may copy that log and become its first master, and would otherwise begin the archive without them.
 func (k *Tracker) loadRestoredParentArchives() {
 	list, _, err := durable.ReadChecked(k.opts.FS, filepath.Join(k.opts.Root, parents.File))
 	if err == nil { // The archiver reports a file that cannot be read.

@@ -41,7 +41,7 @@ type expiryPass struct {
 	tailObjects       []archive.Name
 	// Pins keep the segments up to pinnedUpTo, and restore points keep the segments beyond neededFrom.
 	pinnedUpTo, neededFrom         int64
-	reachedUnexpired               bool // the pass has met a segment within the shortest retention, so later ones stay too
+	reachedUnexpired               bool // a segment was within the shortest retention, so later ones stay too
 	markedObjectCount              int
 	damageErr                      error
 	coldObjectErrors, lockedErrors errorCount

@@ -13,8 +13,8 @@ import (
 // listingMaxAge is how long a listing of the bucket is valid. Package archive allows six hours.
 const listingMaxAge = 5 * time.Hour
 
-// bucketInventory is a node's last listing of the bucket, and its uploads since. It has the epochs, the gaps, the newest
-// restore point, and the objects that cover the local log.
+// bucketInventory is a node's last listing of the bucket, and its uploads since. It has the epochs, the gaps, the
+// newest restore point, and the objects that cover the local log.
 type bucketInventory struct {
 	archive.Contents
 	// listedAt is when the listing began, and zero if another one is needed.
@@ -105,7 +105,9 @@ func (s *session) listObjects(ctx context.Context, kind archive.Kind) (names []a
 func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err error) {
 	began := time.Now()
 	var log archive.Log
-	err = s.withInventory(func(k *bucketInventory, l archive.Log) { log, k.uploadedDuringListing = l, []uploadedObject{} })
+	err = s.withInventory(func(k *bucketInventory, l archive.Log) {
+		log, k.uploadedDuringListing = l, []uploadedObject{}
+	})
 	if err != nil {
 		return nil, err
 	}

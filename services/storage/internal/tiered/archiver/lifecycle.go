@@ -130,8 +130,8 @@ func (s *session) readEpochHistory(
 	return nil, cold, nil
 }
 
-// coldEpochObjectCopier is the task that copies the master's epoch object when it has turned cold. That object is as old as
-// the master's start, and both the next master and a restore of the latest state need it.
+// coldEpochObjectCopier is the task that copies the master's epoch object when it has turned cold. That object is as
+// old as the master's start, and both the next master and a restore of the latest state need it.
 type coldEpochObjectCopier struct {
 	*session
 	// restorePointTime is the time of the newest restore point when the object was last read.

@@ -85,7 +85,9 @@ func (p *restorePointWriter) buildPointIfDue(ctx context.Context) error {
 		(!changed || age.Abs() < min(pointInterval, 6*p.opts.UploadInterval)) {
 		return nil
 	}
-	src := &restorePointBuilder{restorePointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}
+	src := &restorePointBuilder{
+		restorePointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}},
+	}
 	n := archive.TakePoint(p.epoch, src)
 	if src.err != nil {
 		return src.err

@@ -125,7 +125,7 @@ func (s *session) bestEffortRetentions(ctx context.Context, wait time.Duration) 
 	return r, true
 }
 
-// runRetentionRefresh keeps [Archiver.IsPastAllRetentions] current until ctx ends. The restorePointWriter reports failures.
+// runRetentionRefresh keeps [Archiver.IsPastAllRetentions] current. The restorePointWriter reports failures.
 func (s *session) runRetentionRefresh(ctx context.Context) {
 	retry := backoff.Backoff{Min: s.opts.UploadInterval, Max: max(s.opts.UploadInterval, time.Minute)}
 	for ctx.Err() == nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
-// buildSegmentFromTails shrinks a gap whose bytes have left the disk without a segment, but are archived as tails. Consumers
-// read no tails, so it makes a segment from the tails at the gap's beginning, and returns that beginning. If there are
-// no such tails, it returns up to where the gap has none.
+// buildSegmentFromTails shrinks a gap whose bytes have left the disk without a segment, but are archived as tails.
+// Consumers read no tails, so it makes a segment from the tails at the gap's beginning, and returns that beginning. If
+// there are no such tails, it returns up to where the gap has none.
 func (u *uploader) buildSegmentFromTails(ctx context.Context, gap archive.Name, l archive.Log) (to int64, err error) {
 	var names []archive.Name
 	err = u.archive.List(ctx, archive.KindTail, gap.From, func(n archive.Name, _ int64) bool {

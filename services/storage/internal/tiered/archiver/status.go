@@ -70,7 +70,7 @@ func (f failure) toProto() *storagev1.ArchiveFailure {
 	}
 }
 
-// recordTaskResult records how a task's last step went. It logs a reason that no task has had, and the end of all failures.
+// recordTaskResult updates the status. It logs a reason that no task has had, and the end of all failures.
 func (s *session) recordTaskResult(t taskKind, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {

@@ -305,7 +305,7 @@ func (r *logReader) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// backlogPacer limits the rate of reads. Each new byte of the log allows one more, so a backlog shrinks at any rate of sends.
+// backlogPacer slows reads down. Each new byte of the log allows one more, so a backlog shrinks at any rate of sends.
 type backlogPacer struct {
 	mu                     sync.Mutex
 	rate, readable, credit int64

@@ -150,7 +150,7 @@ func (c *cache) endLease(k cacheKey) {
 	}
 }
 
-// startFetchesAndEvict ends leases, starts the entries that have room, and evicts idle ones beyond the limit. c.mu is held.
+// startFetchesAndEvict ends leases, starts entries that have room, and evicts idle ones over the limit. c.mu is held.
 func (c *cache) startFetchesAndEvict() {
 	for e := front(&c.leased); e != nil && !time.Now().Before(e.validUntil); e = front(&c.leased) {
 		c.pinnedBytes -= e.memoryCost

@@ -33,7 +33,7 @@ func (c *Catalogue) readBlock(ctx context.Context, source SourceArchive, b block
 	return data, err
 }
 
-// isBlockGivenUp reports whether the archive records a gap for a block. After an error it reports false, so readers retry.
+// isBlockGivenUp reports whether the archive records a gap for a block. An error gives false, so readers retry.
 func isBlockGivenUp(ctx context.Context, source SourceArchive, b blockRef) bool {
 	start := archive.BlockGap(b.Log.From)
 	found := slices.Contains(source.UnrecordedGaps, start)
@@ -90,7 +90,7 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 	return found, nil
 }
 
-// otherDamagedBlocksInPack checks the rest of a damaged block's pack, so that one `archive give-up` covers all its queues.
+// otherDamagedBlocksInPack checks the rest of the pack, so that one `archive give-up` covers all its queues.
 func (k *indexer) otherDamagedBlocksInPack(ctx context.Context, met blockRef) ([]object.Block, error) {
 	segments, err := k.readSegments(k.currentView.pages[k.currentView.pageIndexAt(met.Log.From)])
 	i := slices.IndexFunc(segments, func(s segment) bool { return segmentKeyOf(s.Object) == segmentKeyOf(met.pack) })

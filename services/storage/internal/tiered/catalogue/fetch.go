@@ -123,7 +123,8 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]blockR
 		}
 		return blocks, sliceMemory(blocks), err
 	}
-	return fetchSpec[[]blockRef]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.queueCache)
+	return fetchSpec[[]blockRef]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.
+		get(ctx, &r.queueCache)
 }
 
 // eachBlock calls f for the blocks of queues within the segment, in the order of the log for each queue. With a topic,
@@ -181,8 +182,8 @@ type blockRecords struct {
 
 func (r reader) blockFetch(b blockRef) fetchSpec[blockRecords] {
 	// An allocation is rounded up by a quarter at most, and each record takes a slice.
-	cost := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
-	return fetchSpec[blockRecords]{b.cacheKey(), cost, func(ctx context.Context) (all blockRecords, size int64, err error) {
+	mem := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
+	return fetchSpec[blockRecords]{b.cacheKey(), mem, func(ctx context.Context) (all blockRecords, _ int64, err error) {
 		data, err := r.readBlock(ctx, r.snapshot.sourceAt(b.pack.From), b)
 		r.fetchedBytes.Add(int64(len(data)))
 		var v record.View

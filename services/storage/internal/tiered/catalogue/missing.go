@@ -150,8 +150,8 @@ func (k *indexer) scheduleMissingSearch(stepBegan time.Time) {
 	}
 }
 
-// missingSearchPause grows with the time for which objects have been missing. Slow searches let it grow beyond maxSearchPause,
-// to ten times their duration; only gradually, as one timed-out request also makes a search slow.
+// missingSearchPause grows with the time for which objects have been missing. Slow searches let it grow beyond
+// maxSearchPause, to ten times their duration; only gradually, as one timed-out request also makes a search slow.
 func missingSearchPause(missingFor, searchTook time.Duration) time.Duration {
 	return max(minSearchPause, min(missingFor/8, max(maxSearchPause, 10*searchTook), quietTime))
 }

@@ -79,7 +79,7 @@ func (k *indexer) rangesAtFormerURL(pages map[int64]page) (kept archive.Cover, e
 	return kept, nil //nolint:nilerr // A damaged page only ends what is known of the former address.
 }
 
-// withoutExpectedRanges takes the expected ranges out of the expired ones, below the offset up to which these are a guess.
+// withoutExpectedRanges takes those ranges out of the expired ones, below the offset up to which these are a guess.
 func (k *indexer) withoutExpectedRanges(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
 	var expected archive.Cover
 	for _, r := range k.expectedAfterMove.cover().Within(archive.Range{To: guessedBelow}) {

@@ -283,8 +283,8 @@ type readStreak struct {
 	lastBlock  cacheKey
 }
 
-// trackStreakAndReadAhead records that a consumer reads a block. If it has just finished the block before, that block is
-// released, and the next ones are fetched ahead.
+// trackStreakAndReadAhead records that a consumer reads a block. If it has just finished the block before, that block
+// is released, and the next ones are fetched ahead.
 func (r reader) trackStreakAndReadAhead(q queueKey, offset int64, b blockRef) {
 	from, to := blockEnd{q, offset}, blockEnd{q, b.endQueueOffset()}
 	r.mu.Lock()
