@@ -49,10 +49,10 @@ func (l History) HasConflictingEpoch(epoch int64, known []History) bool {
 	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
 }
 
-// IsOfOtherGroup reports whether a log with this history and end has messages, and belongs to another broker group than a
-// log with the given first epoch. A node that is promoted before it has all that RocketMQ wrote, or that a backup had,
-// drops the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums compare
-// them.
+// IsOfOtherGroup reports whether a log with this history and end has messages, and belongs to another broker group than
+// a log with the given first epoch. A node that is promoted before it has all that RocketMQ wrote, or that a backup
+// had, drops the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums
+// compare them.
 func (l History) IsOfOtherGroup(end int64, first Entry) bool {
 	own := l.First()
 	if end == 0 || own == first || own.ID == 0 || first.ID == 0 {

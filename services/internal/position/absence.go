@@ -124,8 +124,8 @@ func (s Situation) returnsFromOtherLog(c Report) bool {
 		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.commitsGroupOffset(c)
 }
 
-// commitsGroupOffset reports whether the group's offset follows the consumer. An application that commits nothing may read
-// far from that offset.
+// commitsGroupOffset reports whether the group's offset follows the consumer. An application that commits nothing may
+// read far from that offset.
 func (s Situation) commitsGroupOffset(c Report) bool {
 	return s.movesToGroupOffset(c) && (c.HasCommitted || c.Kind == Push)
 }

@@ -46,8 +46,8 @@ type Report struct {
 	Kind          ConsumerKind
 	BroadcasterID string // the client id of a consumer that broadcasts; otherwise empty
 	HasCommitted  bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
-	// UnackedRetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is
-	// none. It belongs to the connection, so the caller of Position.Report fills it in.
+	// UnackedRetryLogEnd is the log offset after the client's last retry that no slave has confirmed, or 0.
+	// It belongs to the connection, so the caller of Position.Report fills it in.
 	UnackedRetryLogEnd int64
 	// Absence says whether the consumer has read elsewhere since this connection last served it. If so, it may lack the
 	// messages of the present log from LeftAtOffset on.
@@ -55,7 +55,7 @@ type Report struct {
 	LeftAtOffset int64
 	// Conn belongs to the connection too; see Position.Connection.
 	Conn Connection
-	// IsNewcomer is Client.Newcomer.
+	// IsNewcomer is Client.IsNewcomer.
 	IsNewcomer bool
 }
 

@@ -144,8 +144,8 @@ func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	}
 }
 
-// ObserveGroupOffsetSet records that the client has set the group's offset and awaited the result, as tools and connectors
-// do. resets is as for ObserveLoweredOffset.
+// ObserveGroupOffsetSet records that the client has set the group's offset and awaited the result, as tools and
+// connectors do. resets is as for ObserveLoweredOffset.
 func (p *Position) ObserveGroupOffsetSet(offset int64, resets uint32) {
 	p.commitState.pendingOffset, p.commitState.lastExplicitCommit = NoOffset, offset
 	p.ObserveLoweredOffset(offset, resets)

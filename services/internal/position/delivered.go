@@ -182,7 +182,7 @@ func (s Situation) LogEndsOfLostRanges(c Report) (offsets []int64) {
 	return offsets
 }
 
-// bringsOffsetFromElsewhere reports whether a consumer has its offset neither from this connection nor from its application.
+// bringsOffsetFromElsewhere reports whether the offset is neither from this connection nor from the application.
 func (s Situation) bringsOffsetFromElsewhere(c Report) bool {
 	return c.Conn != Connection{} && !c.FromLookup && c.Kind != Plain &&
 		(!c.Validated.Known || c.Absence == SurelyAbsent || s.hasUnknownEpoch(c))

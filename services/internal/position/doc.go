@@ -158,7 +158,7 @@
 // the rewinds and the [DeliveredRange] of [AllBroadcasters]: what the log has served them since the last truncation.
 //
 // A consumer that pulls before its heartbeat is judged without a name, and again when the heartbeat comes
-// ([Position.ObserveClient]). If a name could send it further back, a push consumer that is a [Client.Newcomer] gets
+// ([Position.ObserveClient]). If a name could send it further back, a push consumer with [Client.IsNewcomer] gets
 // Wait.
 //
 // # A divergent master

@@ -139,8 +139,8 @@ func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
 	return verdict == Stay && (c.broadcasts() && s.Group.IsAtResetTarget() || c.keepsOwnOffsets() && s.Group.WasReset())
 }
 
-// startsAfterGroupStart reports whether a consumer has taken its group for new, and has chosen a later start than the one that
-// the coordinator has fixed. A lost master may have started the group before the messages in between.
+// startsAfterGroupStart reports whether a consumer has taken its group for new, and has chosen a later start than the
+// one that the coordinator has fixed. A lost master may have started the group before the messages in between.
 func (s Situation) startsAfterGroupStart(c Report) bool {
 	refusedBefore := !c.FromLookup // by an acting master, so the correction holds at the next master too
 	uncertain := s.ActingMaster != nil || s.GroupStartMayBeLost || refusedBefore
@@ -218,7 +218,7 @@ func (s Situation) missedTruncation(c Report) bool {
 	return t.ID != 0 && (t.Recent || s.Group.Offset <= t.QueueEnd)
 }
 
-// actingMasterMayLackRetry reports whether an acting master's log may lack a retry that the consumer has stored at the master.
+// actingMasterMayLackRetry reports whether its log may lack a retry that the consumer has stored at the master.
 // Without a validated epoch the consumer comes from another connection, and what it has stored there is not known.
 func (s Situation) actingMasterMayLackRetry(c Report) bool {
 	return s.ActingMaster != nil &&

@@ -31,8 +31,7 @@ type offeredOffset struct {
 	epochWhenDelivered ValidatedEpoch // the validated epoch that the correction had then
 
 	// seenByApplication says that the application of a plain consumer has got the correction in the answer to a pull.
-	// epochWhenSeen is the validated epoch that the correction had then; it may have been renewed since, for a later reset
-	// or truncation.
+	// epochWhenSeen is the correction's validated epoch then; a later reset or truncation may have renewed it since.
 	seenByApplication bool
 	epochWhenSeen     ValidatedEpoch
 }
@@ -41,7 +40,6 @@ func (o offeredOffset) isCorrection() bool {
 	return o.kind == moveCorrection || o.kind == rewindCorrection
 }
 
-// isTakenByPullAt reports whether a pull at an offset goes to the offered offset.
 func (o offeredOffset) isTakenByPullAt(offset int64) bool {
 	// Before a correction is delivered, a pull at its offset is a coincidence, and the consumer still holds its old
 	// messages.
@@ -102,8 +100,8 @@ func (p *Position) NeedsResetNotice(now time.Time) bool {
 	return p.lastActiveAt.Sub(p.offered.deliveredAt) > correctionTimeout // The consumer ignores the correction.
 }
 
-// IsGoClientDroppingQueue reports whether a Go client has yet to forget the queue after a correction to move. It must not be
-// given the group's offset until then: it would take the queue up a second time, and consume it twice, side by side.
+// IsGoClientDroppingQueue reports whether a Go client has yet to forget the queue after a correction to move. It must
+// not be given the group's offset until then: it would take the queue up a second time, and consume it twice at once.
 func (p *Position) IsGoClientDroppingQueue(now time.Time) bool {
 	return now.Sub(p.movedAt) < queueDropDelay
 }

@@ -34,8 +34,8 @@ type Client struct {
 	BroadcasterID string // its client id if it broadcasts; otherwise empty
 	// IsOnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
 	IsOnlyMember bool
-	// IsNewcomer says that its first heartbeat on this connection is still due, and that it is not a member that has just
-	// come from another connection. So it may have been away for any time.
+	// IsNewcomer says that its first heartbeat on this connection is still due, and that it is not a member that has
+	// just come from another connection. So it may have been away for any time.
 	IsNewcomer bool
 }
 
@@ -55,7 +55,6 @@ type Position struct {
 	movedAt      time.Time // when it last got a correction to move
 }
 
-// queueLocation is where a consumer is in its queue.
 type queueLocation struct {
 	hasPulled       bool  // the consumer has pulled on this connection
 	firstUnfinished int64 // the lowest offset that it has not finished
@@ -89,7 +88,7 @@ type checkState struct {
 	knowsResetEpoch bool
 }
 
-// CheckID ties an Answer to the Report that it answers.
+// CheckID ties a CheckAnswer to the Report that it answers.
 type CheckID int
 
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
@@ -176,7 +175,6 @@ func (p *Position) missedResetAtRelease3(a CheckAnswer) bool {
 	return a.GroupOffset != NoOffset && (wasReset || p.hasCorrection())
 }
 
-// applyStayVerdict applies the verdict Stay.
 func (p *Position) applyStayVerdict(a CheckAnswer) {
 	wasValidated := p.origin.epoch.Known
 	choseItsPlace := p.origin.fromLookup || p.client.Kind == Plain
@@ -205,8 +203,8 @@ func (p *Position) applyStayVerdict(a CheckAnswer) {
 // IsActive reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
 func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.lastActiveAt) < activityTimeout }
 
-// MayBeUsingQueue reports whether the consumer may be using the queue, so that a check or a correction must not wait for
-// its next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
+// MayBeUsingQueue reports whether a check or a correction must not wait for the consumer's next request.
+// A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
 func (p *Position) MayBeUsingQueue(now time.Time) bool {
 	return p.IsActive(now) || p.client.BroadcasterID != ""
 }

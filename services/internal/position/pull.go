@@ -58,9 +58,8 @@ func (l OffsetLookup) RemainderAfterJump(offset int64) OffsetLookup {
 	return OffsetLookup{unusedOffsets: l.unusedOffsets}
 }
 
-// ObserveOffsetQuery records that the consumer has asked for the group's offset (request 14), and was given an offset or
-// NoOffset. A consumer that has pulled before may only be looking, so it counts as being there only when it pulls
-// there.
+// ObserveOffsetQuery records that the consumer has asked for the group's offset (request 14), and got one or NoOffset.
+// A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
 func (p *Position) ObserveOffsetQuery(a CheckAnswer, given int64, now time.Time) {
 	p.offered = offeredOffset{kind: queriedOffset, offset: given, epoch: a.validatedEpoch()}
 	p.commitState.restart(given)

@@ -67,7 +67,8 @@ func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 		for _, duringCheck := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				p := position.New()
-				p.ObservePull(position.Client{Kind: position.Push, IsNewcomer: true}, 100, position.OffsetLookup{}, start)
+				p.ObservePull(position.Client{Kind: position.Push, IsNewcomer: true}, 100,
+					position.OffsetLookup{}, start)
 				report, checkID := p.Report()
 				if !duringCheck {
 					expect(t, position.Waiting, s, &p)

@@ -203,7 +203,6 @@ func (s Situation) acceptedTruncationID(c Report) (_ uint64, known bool) {
 	return s.Saved.Broadcaster.TruncationID, s.Saved.Broadcaster.PositionAccepted
 }
 
-// acceptedSinceTruncation reports whether the consumer's position has been accepted since the last truncation.
 func (s Situation) acceptedSinceTruncation(c Report) bool {
 	id, known := s.acceptedTruncationID(c)
 	return known && id == s.Truncation.ID

@@ -22,7 +22,7 @@ type Takeover struct {
 
 	// The following fields count only if there is no snapshot.
 
-	LogIsComplete        bool // the storage vouches that the log has every message that was readable in the epoch before
+	LogIsComplete        bool // the storage vouches that the log has all that was readable in the epoch before
 	EpochPredatesProcess bool // the epoch began before the storage's process did, at a time that is not known
 	HasGroupOffsets      bool // some consumer group has an offset
 }

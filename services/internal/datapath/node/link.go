@@ -28,8 +28,8 @@ const (
 var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the storage's answer is malformed").
 	WithRemedy("check that `storages` of the proxy names only Tandem's storages")
 
-// storageLink is one session at one storage. Tries gather in its queue while its goroutine is busy with the last group. A disk
-// that hangs holds only that goroutine. The queue is bounded by the memory that the proxy grants its requests.
+// storageLink is one session at one storage. Tries gather in its queue while its goroutine is busy with the last group.
+// A disk that hangs holds only that goroutine. The queue is bounded by the memory that the proxy grants its requests.
 type storageLink struct {
 	addr   string
 	cancel context.CancelCauseFunc // It fails all tries of the link with the cause.

@@ -52,8 +52,8 @@ func (p *Put) isLarge() bool {
 	return len(p.Messages) > sendgroup.MaxMessages || p.estimatedBytes() > groupBytes
 }
 
-// addMissingUniqueKeys sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get theirs
-// from the storage, as a request has no room for them.
+// addMissingUniqueKeys sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get
+// theirs from the storage, as a request has no room for them.
 func (p *Put) addMissingUniqueKeys() {
 	if len(p.Messages) > sendgroup.MaxMessages {
 		return

@@ -20,20 +20,19 @@ import (
 const (
 	// defaultPullSize is the number of messages for which classic clients ask by default.
 	defaultPullSize = 32
-	// smallReadMessages and smallReadBytes bound a short read ahead. Its reply takes one slot: a pooled buffer of 256 KiB.
+	// smallReadMessages and smallReadBytes bound a small read. Its reply takes one slot: a pooled buffer of 256 KiB.
 	smallReadMessages = 512
 	smallReadBytes    = 248 << 10
-	// largeReadMessages and largeReadBytes bound a long read ahead, which takes largeReadSlots. A storage allows no more
-	// messages.
+	// largeReadMessages and largeReadBytes bound a read that takes largeReadSlots. A storage allows no more messages.
 	largeReadMessages = 1024
 	largeReadBytes    = 1016 << 10
 	largeReadSlots    = 4
 	// maxSlots is the number of buffer slots for a broker group. Queues that find none are read pull by pull.
 	maxSlots = 64
-	// maxSlotsWithLargeRead is how many slots may be in use with a new long read, so that further queues find one.
+	// maxSlotsWithLargeRead is how many slots may be in use with a new large read, so that further queues find one.
 	maxSlotsWithLargeRead = maxSlots * 3 / 4
 	// largeReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be
-	// long. So a slow disk, network or consumer gets short reads.
+	// large. So a slow disk, network or consumer gets small reads.
 	largeReadTimePerSlot = 50 * time.Millisecond
 	// maxPullGap is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
 	maxPullGap = 100 * time.Millisecond
@@ -62,7 +61,7 @@ type pullSeries struct {
 	expires         time.Time
 	pulledAt        time.Time // It is when the last pull was answered.
 	bufferSlots     int       // It counts the slots that the buffered records take.
-	// The next read may be long until largeReadsUntil. needsLargeRead says that a short read could not serve two pulls.
+	// The next read may be large until largeReadsUntil. needsLargeRead says that a small one cannot serve two pulls.
 	largeReadsUntil time.Time
 	needsLargeRead  bool
 }
@@ -165,7 +164,8 @@ func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from f
 		if r.bufferSlots == largeReadSlots {
 			wide.MaxMessages, wide.MaxBytes = largeReadMessages, largeReadBytes
 		}
-		r.codec, r.largeReadsUntil = newZeroCopyCodec(), time.Now().Add(time.Duration(r.bufferSlots)*largeReadTimePerSlot)
+		r.codec, r.largeReadsUntil = newZeroCopyCodec(),
+			time.Now().Add(time.Duration(r.bufferSlots)*largeReadTimePerSlot)
 		got, err := from(wide, grpc.ForceCodecV2(r.codec))
 		if err != nil {
 			return ReadResult{}, err

@@ -187,6 +187,7 @@ func (r *putRetrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}
-	t.results, t.wasSent, t.err = r.storageClient.PutAt(turn.With(ctx, r.put.OrderTicket), addr, messages, t.send.IsBatch)
+	t.results, t.wasSent, t.err = r.storageClient.PutAt(turn.With(ctx, r.put.OrderTicket),
+		addr, messages, t.send.IsBatch)
 	return t, nil
 }

@@ -25,8 +25,8 @@ var ErrNotNext = errdefs.New(errdefs.Aborted, "SEND_NOT_NEXT", "the send before 
 type Send struct {
 	// Number grows with each send of a session, from 1 on.
 	Number uint64
-	// PredecessorNumber is the number of the send that must be in the log before this one, or 0. If that send is invalid, its
-	// own Predecessor counts.
+	// PredecessorNumber is the number of the send that must be in the log before this one, or 0. If that send is
+	// invalid, its own predecessor counts.
 	PredecessorNumber uint64
 	// Messages is not empty. All have the topic and the born host of the first.
 	Messages []Message

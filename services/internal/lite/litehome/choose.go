@@ -9,8 +9,8 @@ type Candidate struct {
 	MayHaveQueue bool
 }
 
-// ChooseHome returns the home of a lite topic. hashed is the broker group to which the hash of its name leads. If decided
-// is false, the returned broker group has to answer first, as it may have the latest part.
+// ChooseHome returns the home of a lite topic. hashed is the broker group to which the hash of its name leads. If
+// decided is false, the returned broker group has to answer first, as it may have the latest part.
 func ChooseHome(candidates []Candidate, hashed string) (home string, decided bool) {
 	var latest *LiteQueue
 	suspect := ""

@@ -48,7 +48,7 @@ func FetchLiteQueue(ctx context.Context, storages *client.Client, address, queue
 	}, nil
 }
 
-// FetchLastSendTimes sets LastSentAt, which Choose needs for a lite topic with several parts. A delayed or
+// FetchLastSendTimes sets LastSentAt, which ChooseHome needs for a lite topic with several parts. A delayed or
 // transactional message can enter a part long after the lite topic has gone on elsewhere, and must not draw it back. A
 // message that cannot be read counts by its store time.
 func FetchLastSendTimes(ctx context.Context, candidates []Candidate) {

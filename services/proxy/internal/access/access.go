@@ -161,7 +161,7 @@ type Caller struct {
 
 type callerContextKey struct{}
 
-// NewContext returns a context from which From returns c.
+// NewContext returns a context from which CallerFrom returns c.
 func NewContext(ctx context.Context, c Caller) context.Context {
 	if c.Caller == nil {
 		return ctx

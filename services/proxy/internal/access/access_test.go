@@ -97,7 +97,8 @@ func TestNoAccountCanNameAnothersClient(t *testing.T) {
 		seen[id] = true
 	}
 	g.install("app", "secret")
-	if late := p.signedBy("app", "secret").AccountScopedID("c"); late != early || (Caller{}).AccountScopedID("c") != "c" {
+	if late := p.signedBy("app", "secret").AccountScopedID("c"); late != early ||
+		(Caller{}).AccountScopedID("c") != "c" {
 		t.Errorf("%s before the account was created, and %s afterwards", early, late)
 	}
 }

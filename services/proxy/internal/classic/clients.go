@@ -194,7 +194,6 @@ func (c *conn) deliverAnswer(a relayedFrame) {
 	}
 }
 
-// sendToOtherProxies sends a frame to the other proxies.
 func (b *Broker) sendToOtherProxies(ctx context.Context, to string, p relayedFrame) error {
 	content := append(frame.Append(nil, p.Command, len(p.body)), p.body...)
 	if len(content) > maxRelayedFrame {

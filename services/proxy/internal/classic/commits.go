@@ -224,8 +224,8 @@ func (cs *offsetCommitter) send(ctx context.Context, all []*pendingCommit, durab
 	return nil
 }
 
-// commitConnOffsets commits the offsets of a client that leaves a consumer group, or all its groups for "". The offsets are
-// on the disk afterwards, where gRPC consumers look for them.
+// commitConnOffsets commits the offsets of a client that leaves a consumer group, or all its groups for "". The offsets
+// are on the disk afterwards, where gRPC consumers look for them.
 func (s *Server) commitConnOffsets(ctx context.Context, c *conn, group string) {
 	var all sync.WaitGroup
 	defer all.Wait()

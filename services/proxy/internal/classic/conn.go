@@ -101,8 +101,9 @@ type conn struct {
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		server: s, netConn: nc, socket: socketOf(nc), brokerOfPort: s.brokerByName(port.BrokerName), onVIPPort: port.VIP,
-		id: s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
+		server: s, netConn: nc, socket: socketOf(nc), brokerOfPort: s.brokerByName(port.BrokerName),
+		onVIPPort: port.VIP,
+		id:        s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
 		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), sendBacklog: newSendBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())

@@ -58,7 +58,7 @@ type cursor struct {
 type consumeState struct {
 	cursors       map[groupQueue]*cursor
 	offsetLookups map[groupQueue]position.OffsetLookup // the keys have no group
-	// unackedRetryLogEnds has the log offset after each group's last retry message that no slave had. Its keys have no queue.
+	// unackedRetryLogEnds has the log offset after each group's last retry that no slave had. Its keys have no queue.
 	unackedRetryLogEnds  map[groupQueue]int64
 	resetNoticeScheduled bool
 }
@@ -163,15 +163,15 @@ type consumerInfo struct {
 	isCPP bool
 }
 
-// consumerInfo describes the client of a request. guess is its kind as far as the request alone shows it.
-func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) consumerInfo {
-	from := consumerInfo{Client: position.Client{Kind: guess, IsNewcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
+// consumerInfo describes the client of a request. hint is its kind as far as the request alone shows it.
+func (r *Request) consumerInfo(st memberState, hint position.ConsumerKind) consumerInfo {
+	from := consumerInfo{Client: position.Client{Kind: hint, IsNewcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from
 	case m.GetConsumeType() != activeConsumer:
 		from.Kind = position.Push
-	case guess == position.Push:
+	case hint == position.Push:
 		from.Kind = position.Plain
 	}
 	if st.member.GetBroadcasting() {

@@ -44,8 +44,9 @@ type cursorQuery struct {
 // snapshot describes the cursor. m is its client as the last heartbeat showed it, or nil.
 func (c *cursor) snapshot(m *member, now time.Time) cursorSnapshot {
 	t := cursorSnapshot{
-		Queue: c.messageQueue(), ClientAddr: c.conn.remoteAddrText, ClientHost: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
-		HasPendingPull: c.pendingPulls.Load() > 0, UnackedRetryLogEnd: c.conn.unackedRetryLogEnd(c.broker, c.group),
+		Queue: c.messageQueue(), ClientAddr: c.conn.remoteAddrText, ClientHost: c.conn.remoteAddr.Addr().String(),
+		IdleMs: -1, HasPendingPull: c.pendingPulls.Load() > 0,
+		UnackedRetryLogEnd: c.conn.unackedRetryLogEnd(c.broker, c.group),
 	}
 	if m != nil {
 		t.ClientID, t.Broadcasting = m.GetClientId(), m.GetBroadcasting()
@@ -142,7 +143,7 @@ func (c *cursor) sameClientCursors(all []cursorSnapshot) (found []cursorSnapshot
 
 // adoptFromOldConn reports whether the client has come from another connection, at which it has already done what a
 // coordinator's answer demands. The position then has to be checked again.
-func (c *cursor) adoptFromOldConn(ctx context.Context, a position.CheckAnswer, checkID position.CheckID) (followed bool) {
+func (c *cursor) adoptFromOldConn(ctx context.Context, a position.CheckAnswer, id position.CheckID) (followed bool) {
 	worthAsking := false
 	c.withPosition(func(p *position.Position) { worthAsking = p.MayAdoptHandoff(a) })
 	if !worthAsking || c.pendingPulls.Load() == 0 {
@@ -150,7 +151,7 @@ func (c *cursor) adoptFromOldConn(ctx context.Context, a position.CheckAnswer, c
 	}
 	inQueue := c.conn.server.queryCursors(ctx, cursorQuery{c.group, new(c.messageQueue())})
 	for _, t := range c.sameClientCursors(inQueue) {
-		c.withPosition(func(p *position.Position) { followed = !t.HasPendingPull && p.AdoptHandoff(t.Handoff, a, checkID) })
+		c.withPosition(func(p *position.Position) { followed = !t.HasPendingPull && p.AdoptHandoff(t.Handoff, a, id) })
 		if followed {
 			if t.UnackedRetryLogEnd > 0 {
 				c.conn.recordUnackedRetry(c.broker, c.group, t.UnackedRetryLogEnd)

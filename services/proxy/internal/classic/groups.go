@@ -28,7 +28,7 @@ type groupRegistry struct {
 
 	mu               sync.Mutex // guards the following, with all groups and memberships
 	byName           map[string]*group
-	unreportedGroups map[*Broker]map[string]bool         // the groups to report; nil while the broker group has no stream
+	unreportedGroups map[*Broker]map[string]bool         // nil while the broker group has no stream
 	rosters          map[*Broker]map[string]*groupRoster // by group, also for the groups without a client here
 }
 

@@ -115,15 +115,15 @@ func (g *goRouteHistory) withholdRoute(topic string, number int32, now isolation
 	return g.clientHasBetterRoute(now)
 }
 
-// clientHasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
-// server which this proxy does not. It needs the lock.
+// clientHasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a
+// name server which this proxy does not. It needs the lock.
 func (g *goRouteHistory) clientHasBetterRoute(now isolationState) bool {
 	return now.recentlyIsolated && g.predatesIsolation && !g.isConsumer ||
 		now.checkedAt.Sub(g.skippedRoundAt) < nameServerCycle
 }
 
-// shouldRouteToSilentMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client
-// is probably a producer that asks here in its turn. It is not refused, because its process may be starting a consumer.
+// shouldRouteToSilentMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The
+// client is probably a producer that asks here in its turn. It is not refused, as its process may be starting a consumer.
 func (g *goRouteHistory) shouldRouteToSilentMaster() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -147,7 +147,6 @@ func (gs *groupRegistry) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequ
 	}
 }
 
-// hasQueueLocks reports whether members of a group hold locks through this proxy.
 func (gs *groupRegistry) hasQueueLocks(name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

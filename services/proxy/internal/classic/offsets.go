@@ -78,7 +78,9 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	default:
 		offset = position.NoOffset
 	}
-	cursor.withPosition(func(p *position.Position) { p.ObserveOffsetQuery(position.AnswerFromProto(at), offset, time.Now()) })
+	cursor.withPosition(func(p *position.Position) {
+		p.ObserveOffsetQuery(position.AnswerFromProto(at), offset, time.Now())
+	})
 	if offset < 0 {
 		return Answer{Code: QueryNotFound, Remark: "the group has no offset in this queue"}, nil
 	}

@@ -45,7 +45,8 @@ func (s *inProcessReads) GetMany(
 }
 
 // Read implements node.InProcessReader.
-func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding) (node.ReadResult, error) {
+func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding,
+) (node.ReadResult, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.ReadResult, err error) {
 		list := takeList()
 		defer releaseList(list)

@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// LocalStorage implements node.Storage. It adds the other frequent calls to the puts and reads of InProcess.
+// LocalStorage implements node.InProcessStorage. It adds the other frequent calls to the puts and reads of InProcess.
 type LocalStorage struct {
 	*InProcess
 	delivery    *Delivery

@@ -80,7 +80,9 @@ func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copi
 			if len(copies) > 0 { // These copies must be stored before the loss is counted.
 				return copies, nil
 			}
-			at := entry.QueueOffset{Queue: l.finalCommit.QueueID, Offset: span.From, ResetEpoch: l.finalCommit.ResetEpoch}
+			at := entry.QueueOffset{
+				Queue: l.finalCommit.QueueID, Offset: span.From, ResetEpoch: l.finalCommit.ResetEpoch,
+			}
 			ld.coordinator.LagAndLoss(l.finalCommit.Group, l.finalCommit.Topic, at,
 				storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 // A group goes on past a failed message once its retry or dead letter is stored. If no slave has that copy, a slave
-// that becomes master would have the offset and lack the copy. So the offsets are first recorded as table.HeldOffsetKey:
-// such a master goes back to them. These holds are removed when a slave has caught up.
+// that becomes master would have the offset and lack the copy. So the offsets are first recorded as
+// table.HeldOffsetKey: such a master goes back to them. These holds are removed when a slave has caught up.
 
 // confirmWait is how long a retry waits for a slave that is in sync, or for the disk of a master that is alone.
 const confirmWait = 300 * time.Millisecond

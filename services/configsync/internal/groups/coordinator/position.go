@@ -358,7 +358,8 @@ func (s *session) truncationAtTakeover(
 	last := s.epochHistory.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
-		LogIsComplete: role.Succession.GetComplete(), EpochPredatesProcess: role.Succession == nil, HasGroupOffsets: hasOffsets,
+		LogIsComplete: role.Succession.GetComplete(), EpochPredatesProcess: role.Succession == nil,
+		HasGroupOffsets: hasOffsets,
 	}
 	if from.Data != nil {
 		t.SavedTruncation = &from.LastTruncation

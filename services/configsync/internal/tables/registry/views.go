@@ -72,7 +72,6 @@ func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	})
 }
 
-// savedAndBufferedOffsets returns the saved offsets and the buffered commits, from a key on.
 func (r *Registry) savedAndBufferedOffsets(from string) (*table.Table, map[string][]entry.QueueOffset) {
 	c := &r.commitBuffer
 	c.mu.Lock()

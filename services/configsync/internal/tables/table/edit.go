@@ -82,7 +82,6 @@ func (e *Edit) checkEntrySize(key string) error {
 	return nil
 }
 
-// setIfChanged puts a value under a key, unless it is there already.
 func (e *Edit) setIfChanged(key string, v entry.Value) {
 	old, had := e.treeEditor.Get(key)
 	if !had || !old.Value.Equal(v) {

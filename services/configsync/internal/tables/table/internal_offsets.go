@@ -29,8 +29,8 @@ func EndAtLastResetKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.ResetEnd + group}
 }
 
-// SkippedBacklogEndKey is the end of the messages that a queue had before the group's first commit in the topic, if a new
-// group would have passed over them.
+// SkippedBacklogEndKey is the end of the messages that a queue had before the group's first commit in the topic, if a
+// new group would have passed over them.
 func SkippedBacklogEndKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.SkippedEnd + group}
 }

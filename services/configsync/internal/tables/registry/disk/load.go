@@ -211,7 +211,7 @@ func (l *LoadResult) parseSegmentBase(s journal.Segment) (segmentBase, error) {
 	return parseSegmentBase(l.Table.Kind(), s.BaseRecord)
 }
 
-// replaySegments applies the records of segments, of which the first continues the table. A gap in them makes the table broken.
+// replaySegments applies segments, of which the first continues the table. A gap in them makes the table broken.
 func (l *LoadResult) replaySegments(segments []journal.Segment) {
 	for _, s := range segments {
 		b, err := l.parseSegmentBase(s)

@@ -3,10 +3,10 @@ package ptree
 // BulkLoader makes a tree of items that come in the order of their keys: it looks for no place, and leaves full nodes
 // behind. The zero value is empty.
 type BulkLoader[V any] struct {
-	leaves          []child[V]
-	currentLeaf     []Item[V] // the leaf that is being filled
-	leafMaxRevision int64     // the highest revision in that leaf
-	lastKey         string
+	leaves      []child[V]
+	currentLeaf []Item[V] // the leaf that is being filled
+	maxRevision int64     // the highest revision in that leaf
+	lastKey     string
 }
 
 // Len returns the number of items.
@@ -18,10 +18,10 @@ func (f *BulkLoader[V]) Put(item Item[V]) bool {
 		return false
 	}
 	if f.currentLeaf == nil {
-		f.currentLeaf, f.leafMaxRevision = make([]Item[V], 0, maxWidth), item.Revision
+		f.currentLeaf, f.maxRevision = make([]Item[V], 0, maxWidth), item.Revision
 	}
 	f.currentLeaf = append(f.currentLeaf, item)
-	f.leafMaxRevision, f.lastKey = max(f.leafMaxRevision, item.Revision), item.Key
+	f.maxRevision, f.lastKey = max(f.maxRevision, item.Revision), item.Key
 	if len(f.currentLeaf) == maxWidth {
 		f.leaves, f.currentLeaf = append(f.leaves, f.finishLeaf()), nil
 	}
@@ -29,7 +29,7 @@ func (f *BulkLoader[V]) Put(item Item[V]) bool {
 }
 
 func (f *BulkLoader[V]) finishLeaf() child[V] {
-	return child[V]{node: &node[V]{items: f.currentLeaf}, firstKey: f.currentLeaf[0].Key, maxRevision: f.leafMaxRevision}
+	return child[V]{node: &node[V]{items: f.currentLeaf}, firstKey: f.currentLeaf[0].Key, maxRevision: f.maxRevision}
 }
 
 // Tree returns the tree of the items. Put must not be called afterwards.
