@@ -49,8 +49,7 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 	}
 }
 
-// findAndFollowUpstream follows the configured upstream, or the writable master that the peers name when there is none
-// or it does not serve.
+// findAndFollowUpstream follows the configured upstream or, failing that, the writable master that the peers name.
 func (m *Manager) findAndFollowUpstream(ctx context.Context, master string) error {
 	switch {
 	case m.State().site.Elsewhere:

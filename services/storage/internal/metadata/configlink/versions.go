@@ -26,7 +26,7 @@ type versionTracker struct {
 	// copy them: else the loss of a master just after a change would keep every slave from leading.
 	pendingCommit *storagev1.TableVersions
 	pendingSince  time.Time
-	// committedSinceProbe has the versions of commitConfirmed since the last probe. A running probe may show older ones.
+	// committedSinceProbe has what commitConfirmed took since the last probe. A running probe may show older ones.
 	committedSinceProbe *storagev1.TableVersions
 
 	// A master keeps the committed version of the offsets for leaderlessTimeout, from leaderlessSince on.
