@@ -123,7 +123,7 @@ func (g *goRouteHistory) clientHasBetterRoute(now isolationState) bool {
 }
 
 // shouldRouteToSilentMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The
-// client is probably a producer that asks here in its turn. It is not refused, as its process may be starting a consumer.
+// client is probably a producer that asks here in its turn. It is served, as its process may be starting a consumer.
 func (g *goRouteHistory) shouldRouteToSilentMaster() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
