@@ -65,7 +65,8 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 			requests := classicRows(tb.may("Super").classic())
 			server, tools := new(classic.Server), new(mqadmin.Handlers).RequestTypes()
 			unknown := []classic.RequestType{{Code: 9999, Name: "(unknown)", Right: classic.AnyAccount}}
-			for _, k := range slices.Concat(server.ProducerRequestTypes(), server.ConsumerRequestTypes(), tools, unknown) {
+			for _, k := range slices.Concat(server.ProducerRequestTypes(), server.ConsumerRequestTypes(),
+				tools, unknown) {
 				if k.Handler == nil {
 					requests[k.Code] = classicRow(k.Code, 3, nil, "")
 				}

@@ -463,7 +463,7 @@ func (p *process) Promise(ctx context.Context, addr string, r epoch.PromiseReque
 		return epoch.PeerState{}, err
 	}
 	h, err := u.role.OnPromise(ctx, r)
-	if h, err = answered(u, h, err); err == nil && h.GrantedPromise {
+	if h, err = answered(u, h, err); err == nil && h.GavePromise {
 		u.c.promised.Store(max(u.c.promised.Load(), r.Epoch.Number))
 	}
 	return h, err

@@ -189,7 +189,8 @@ func TestAStopWritesRocketMQsFilesOfLiteTopics(t *testing.T) {
 	n.halt()
 	dir := filepath.Join(n.cfg.StorePathRootDir, "consumequeue", liteQueue("a"), "0")
 	b, err := os.ReadFile(filepath.Join(dir, "00000000000000000000"))
-	if err != nil || len(b) != 2000 || queue.DecodeUnit(b).LogOffset != r.GetOffset() || queue.DecodeUnit(b[20:]).Valid() {
+	if err != nil || len(b) != 2000 || queue.DecodeUnit(b).LogOffset != r.GetOffset() ||
+		queue.DecodeUnit(b[20:]).Valid() {
 		t.Errorf("the file begins with %.40x, %v", b, err)
 	}
 	if n.hasFile("consumequeue", liteQueue("b")) || n.hasFile("abort") {

@@ -85,7 +85,8 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	out := &storagev1.SiteStatus{
 		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
 		Generation: max(site.Generation, epochs.GenerationOf(history.Last().Epoch)),
-		Passive:    site.Elsewhere, Fenced: site.FencesLog(history), Copies: site.FollowsOtherSite(history, site.Standby),
+		Passive:    site.Elsewhere, Fenced: site.FencesLog(history),
+		Copies: site.FollowsOtherSite(history, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {
 		out.Switched = site.Joined && s.Lossless && !s.SameNode &&

@@ -199,8 +199,8 @@ func (a *app) witnessStatus() *storagev1.WitnessStatus {
 		return nil
 	}
 	return &storagev1.WitnessStatus{
-		Address: a.cfg.HA.Witness, Reason: p.WitnessFault, Remedy: p.Remedy, Nodes: p.InSyncNodeIDs, Alone: p.ConfirmsAlone,
-		SameMachine:          p.WitnessMachine != "" && p.WitnessMachine == a.machine(),
+		Address: a.cfg.HA.Witness, Reason: p.WitnessFault, Remedy: p.Remedy, Nodes: p.InSyncNodeIDs,
+		Alone: p.ConfirmsAlone, SameMachine: p.WitnessMachine != "" && p.WitnessMachine == a.machine(),
 		ExpiringCertificates: a.peers.WitnessCertificates(),
 	}
 }

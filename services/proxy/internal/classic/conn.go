@@ -104,7 +104,8 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		server: s, netConn: nc, socket: socketOf(nc), brokerOfPort: s.brokerByName(port.BrokerName),
 		onVIPPort: port.VIP,
 		id:        s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
-		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), sendBacklog: newSendBacklog(),
+		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}),
+		sendBacklog: newSendBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)

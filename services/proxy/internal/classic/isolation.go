@@ -168,14 +168,14 @@ type javaRouteHistory struct {
 func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 	c.mu.Lock()
 	r := &c.routeState
-	r.javaRouteHistory.predatesIsolation = r.javaRouteHistory.predatesIsolation || !now.recentlyIsolated
-	r.javaRouteHistory.isConsumer = r.javaRouteHistory.isConsumer || isRetryTopic(topic)
-	r.javaRouteHistory.proxyReachedNoPeer = now.reachesNoProxy
-	if r.javaRouteHistory.firstTopic == "" {
-		r.javaRouteHistory.firstTopic, r.javaRouteHistory.firstAskedAt = topic, now.checkedAt
+	r.javaQueries.predatesIsolation = r.javaQueries.predatesIsolation || !now.recentlyIsolated
+	r.javaQueries.isConsumer = r.javaQueries.isConsumer || isRetryTopic(topic)
+	r.javaQueries.proxyReachedNoPeer = now.reachesNoProxy
+	if r.javaQueries.firstTopic == "" {
+		r.javaQueries.firstTopic, r.javaQueries.firstAskedAt = topic, now.checkedAt
 	}
-	r.javaRouteHistory.hasSecondTopic = r.javaRouteHistory.hasSecondTopic || topic != r.javaRouteHistory.firstTopic
-	repeats := topic == r.javaRouteHistory.firstTopic && now.checkedAt.Sub(r.javaRouteHistory.firstAskedAt) >= routeRoundGap
+	r.javaQueries.hasSecondTopic = r.javaQueries.hasSecondTopic || topic != r.javaQueries.firstTopic
+	repeats := topic == r.javaQueries.firstTopic && now.checkedAt.Sub(r.javaQueries.firstAskedAt) >= routeRoundGap
 	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaNeedsOtherProxy() || repeats && r.javaOnlyFetchedRoutes(now)
 	c.mu.Unlock()
 	if mustMove && !hasBetter {
@@ -194,17 +194,17 @@ func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
 func (r *clientRoutes) javaHasBetterRoute(now isolationState) bool {
-	routedHere := r.usedRouteToThisProxy || now.checkedAt.Sub(r.lastRouteTimeByProxy[""]) < routeLifetime
-	return now.recentlyIsolated && r.javaRouteHistory.predatesIsolation && !r.javaRouteHistory.isConsumer && !routedHere
+	routedHere := r.routeUsedHere || now.checkedAt.Sub(r.routedAtByProxy[""]) < routeLifetime
+	return now.recentlyIsolated && r.javaQueries.predatesIsolation && !r.javaQueries.isConsumer && !routedHere
 }
 
 // javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
 func (r *clientRoutes) javaNeedsOtherProxy() bool {
-	return r.javaRouteHistory.proxyReachedNoPeer && (r.hasSentMessages || r.hasPulled)
+	return r.javaQueries.proxyReachedNoPeer && (r.hasSentMessages || r.hasPulled)
 }
 
 // javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
 func (r *clientRoutes) javaOnlyFetchedRoutes(now isolationState) bool {
-	return now.reachesNoProxy && r.javaRouteHistory.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
-		now.checkedAt.Sub(r.lastRouteTimeByProxy[""]) < routeLifetime
+	return now.reachesNoProxy && r.javaQueries.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
+		now.checkedAt.Sub(r.routedAtByProxy[""]) < routeLifetime
 }

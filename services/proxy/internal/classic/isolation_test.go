@@ -105,13 +105,13 @@ func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 		"a producer that once sent here": {"orders", clientRoutes{hasSentMessages: true}, early, true, false},
 		"a producer after two minutes":   {"orders", clientRoutes{}, late, false, false},
 		"a producer that sends here": {
-			"orders", clientRoutes{usedRouteToThisProxy: true, hasSentMessages: true}, early, true, true,
+			"orders", clientRoutes{routeUsedHere: true, hasSentMessages: true}, early, true, true,
 		},
-		"a client that starts":          {"", clientRoutes{usedRouteToThisProxy: true}, early, false, false},
+		"a client that starts":          {"", clientRoutes{routeUsedHere: true}, early, false, false},
 		"a consumer at a silent master": {"%RETRY%billing", clientRoutes{}, early, false, false},
-		"a consumer that pulls here":    {"", clientRoutes{usedRouteToThisProxy: true, hasPulled: true}, late, true, true},
+		"a consumer that pulls here":    {"", clientRoutes{routeUsedHere: true, hasPulled: true}, late, true, true},
 		"a consumer of a healthy cluster": {
-			"orders", clientRoutes{usedRouteToThisProxy: true, hasPulled: true}, healthy, false, false,
+			"orders", clientRoutes{routeUsedHere: true, hasPulled: true}, healthy, false, false,
 		},
 	} {
 		closed := false

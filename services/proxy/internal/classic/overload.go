@@ -52,8 +52,8 @@ type sendBacklog struct {
 
 func newSendBacklog() sendBacklog { return sendBacklog{minTransitMs: math.MaxInt64} }
 
-// estimateSendDelay returns how long a send with this born time (in ms) has waited because of the proxy. Neither measure is
-// enough alone: readDelay also grows while a client keeps up, and a client's clock may jump.
+// estimateSendDelay returns how long a send with this born time (in ms) has waited because of the proxy. Neither
+// measure is enough alone: readDelay also grows while a client keeps up, and a client's clock may jump.
 func (b *sendBacklog) estimateSendDelay(born int64, now time.Time) time.Duration {
 	if born > 0 {
 		transit := now.UnixMilli() - born
@@ -244,8 +244,8 @@ func (r *Request) brokerOfSend() *Broker {
 func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
 		b.inFlightSends.largeBodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
-		b.inFlightSends.waitingReaders.firstWaiterLock, b.inFlightSends.waitingReaders.roomFreed = make(chan struct{}, 1),
-			syncx.NewWakeup()
+		b.inFlightSends.waitingReaders.firstWaiterLock, b.inFlightSends.waitingReaders.roomFreed =
+			make(chan struct{}, 1), syncx.NewWakeup()
 	}
 }
 

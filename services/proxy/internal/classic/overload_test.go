@@ -50,7 +50,8 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 		"its client would not know that": {long, long, frame.FlagOneWay, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			conn, clientTime := &conn{server: overloadServer(), sendBacklog: newSendBacklog()}, time.Now().Add(-time.Minute)
+			conn, clientTime :=
+				&conn{server: overloadServer(), sendBacklog: newSendBacklog()}, time.Now().Add(-time.Minute)
 			first := conn.admitSend(sendBornAt(clientTime, 0), 1)
 			conn.sendBacklog.readDelay = c.heldBack
 			err := conn.admitSend(sendBornAt(clientTime.Add(-c.age), c.flag), 1)

@@ -171,7 +171,7 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 	return s.readOrPark(p)
 }
 
-// cleanUpAfterStep cleans up after a step of the pull. It records the pull's end before the client can send the next one.
+// cleanUpAfterStep records the pull's end before the client can send the next one.
 func (p *pull) cleanUpAfterStep(a Answer, err error) (Answer, error) {
 	p.handoffReason, _ = errors.AsType[pullHandoffError](err)
 	if p.handoffReason != errSharesRead && p.handoffReason != errMustUnpack {
@@ -283,7 +283,6 @@ func (p *pull) awaitQuota(until time.Time) bool {
 	return room > 0
 }
 
-// checkPullAllowed checks a pull against the settings of its consumer group and its topic.
 func (s *Server) checkPullAllowed(ctx context.Context, p *pull) error {
 	b, name := p.broker, p.group
 	if name != toolsGroup {
@@ -448,7 +447,6 @@ func pullAnswerTemplate(c Code) *frame.Template {
 	}, "maxOffset", "minOffset", "nextBeginOffset")
 }
 
-// appendAnswerHeader appends all of the pull's answer but the body.
 func (p *pull) appendAnswerHeader(to []byte, a Answer) []byte {
 	return pullAnswers[a.Code].Append(to, p.request.Encoding, p.request.Opaque, len(a.Body),
 		frame.Number(max(p.queueBounds.max, p.nextOffset)), frame.Number(p.queueBounds.min), frame.Number(p.nextOffset))

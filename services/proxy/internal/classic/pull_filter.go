@@ -63,7 +63,7 @@ func (s *filterScan) nextReadSize() int32 {
 	return int32(max(1, min((s.maxMessages-s.matchCount)*s.scanned/max(s.matchCount, 1), maxFilteredScan-s.scanned)))
 }
 
-// addMatches filters the result of a read. The next offset of matched becomes the first one that the answer does not cover.
+// addMatches filters the result of a read. The next offset of matched becomes the first that the answer lacks.
 func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 	if s.matched == nil {
 		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}

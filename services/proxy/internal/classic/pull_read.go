@@ -140,7 +140,8 @@ func (p *pull) archiveWait() *int32 {
 // advanceOffset moves the pull past the messages of a read, and returns the code for its answer.
 func (p *pull) advanceOffset(resp *storagev1.GetResponse, count int) Code {
 	from := p.nextOffset
-	p.nextOffset, p.queueBounds = resp.GetNextQueueOffset(), offsetRange{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+	p.nextOffset, p.queueBounds =
+		resp.GetNextQueueOffset(), offsetRange{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
 	pause := p.archiveRetryPause
 	p.archiveRetryPause = 0
 	switch status := resp.GetStatus(); {

@@ -23,7 +23,7 @@ type sharedRead struct {
 	pulls              []*pull
 }
 
-// resumeWokenPulls continues pulls that were woken, without blocking. The pulls of one queue must be adjacent in the list.
+// resumeWokenPulls does not block. The pulls of one queue must be adjacent in the list.
 func resumeWokenPulls(pulls []*pull) {
 	var r wakeRound
 	var answers answerFlusher

@@ -175,7 +175,6 @@ func gzipToZlib(body []byte, sysFlag int32) ([]byte, int32) {
 	return body, sysFlag &^ record.SysFlagCompressed
 }
 
-// recordViewOf converts a decoded message to a record view.
 func recordViewOf(stored *client.StoredMessage) *record.View {
 	m := stored.GetMessage()
 	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // A record may lack the born host.

@@ -114,7 +114,7 @@ func (r *Request) GroupField(name string) string {
 	return r.Field(name)
 }
 
-// ReadTopicField is like Topic, but also accepts the system topic that can only be read.
+// ReadTopicField is like TopicField, but also accepts the system topic that can only be read.
 func (r *Request) ReadTopicField(name string) string {
 	r.RecordErr(checkReadTopic(r.Field(name)))
 	return r.Field(name)

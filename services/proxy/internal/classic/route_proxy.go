@@ -19,15 +19,15 @@ const routeLifetime = 33 * time.Second
 
 // clientRoutes is what is known of the routes of a connection's client. The connection's lock guards it.
 type clientRoutes struct {
-	// lastRouteTimeByProxy says when the client last got or used a route to each proxy. The key "" stands for this proxy.
-	lastRouteTimeByProxy map[string]time.Time
-	// usedRouteToThisProxy says that the route was used here since lastRouteTimeByProxy was updated. It saves reading the clock.
-	usedRouteToThisProxy bool
-	usesVIPChannel       bool
+	// routedAtByProxy says when the client last got or used a route to each proxy. The key "" stands for this proxy.
+	routedAtByProxy map[string]time.Time
+	// routeUsedHere holds for the time since routedAtByProxy was updated. It saves reading the clock.
+	routeUsedHere  bool
+	usesVIPChannel bool
 	// hasSentMessages and hasPulled hold for the connection's lifetime.
 	hasSentMessages, hasPulled bool
 
-	javaRouteHistory javaRouteHistory
+	javaQueries javaRouteHistory
 }
 
 // observeRequest records the requests that clients make only at the proxy that their route names. Heartbeats count, as
@@ -35,11 +35,11 @@ type clientRoutes struct {
 func (r *clientRoutes) observeRequest(req *Request) {
 	switch {
 	case req.isSend():
-		r.usedRouteToThisProxy, r.hasSentMessages = true, true
+		r.routeUsedHere, r.hasSentMessages = true, true
 	case isPull(req.Code):
-		r.usedRouteToThisProxy, r.hasPulled = true, true
+		r.routeUsedHere, r.hasPulled = true, true
 	case req.Code == heartbeatCode:
-		r.usedRouteToThisProxy = true
+		r.routeUsedHere = true
 	}
 }
 
@@ -91,25 +91,25 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 }
 
 func (r *clientRoutes) recordRoute(proxy string) {
-	if r.lastRouteTimeByProxy == nil {
-		r.lastRouteTimeByProxy = map[string]time.Time{}
+	if r.routedAtByProxy == nil {
+		r.routedAtByProxy = map[string]time.Time{}
 	}
-	r.lastRouteTimeByProxy[proxy] = time.Now()
+	r.routedAtByProxy[proxy] = time.Now()
 }
 
 // collectProxiesInRoutes adds to a set the proxies that the client's routes may name.
 func (c *conn) collectProxiesInRoutes(proxies map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.routeState.usedRouteToThisProxy {
-		c.routeState.usedRouteToThisProxy = false
+	if c.routeState.routeUsedHere {
+		c.routeState.routeUsedHere = false
 		c.routeState.recordRoute("")
 	}
-	for proxy, at := range c.routeState.lastRouteTimeByProxy {
+	for proxy, at := range c.routeState.routedAtByProxy {
 		if time.Since(at) < routeLifetime {
 			proxies[proxy] = true
 		} else {
-			delete(c.routeState.lastRouteTimeByProxy, proxy)
+			delete(c.routeState.routedAtByProxy, proxy)
 		}
 	}
 }

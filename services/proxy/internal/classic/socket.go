@@ -119,8 +119,8 @@ func (s *socketReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// prepareToBlock starts the sends that the reader has checked, and sets the timer. Each frame gets its own time, however
-// long the frames of the same read have waited.
+// prepareToBlock starts the sends that the reader has checked, and sets the timer. Each frame gets its own time,
+// however long the frames of the same read have waited.
 func (s *socketReader) prepareToBlock() {
 	s.conn.startStagedSends()
 	switch {

@@ -77,7 +77,6 @@ func (s *Server) markHalfMessageSender(c *conn, m *node.Message, own string) {
 	}
 }
 
-// sendTransactionCheck asks the client about a transaction.
 func (c *conn) sendTransactionCheck(from *route.Broker, check *client.Check) bool {
 	half, b := check.GetMessage(), c.server.brokerByName(from.Name)
 	c.mu.Lock()

@@ -82,7 +82,7 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	calls.Wait()
 }
 
-// CheckServing is like Ready, but also fails once BeginStop was called.
+// CheckServing is like CheckReady, but also fails once BeginStop was called.
 func (a *Announcer) CheckServing(ctx context.Context) error {
 	if a.draining.Load() {
 		return grpcx.ErrDraining

@@ -68,8 +68,8 @@ func (v *View) ProxyOfSilentMaster(c Client, broker string) (_ ChosenProxy, foun
 	return ChosenProxy{Address: addr, ProxyID: proxyID(last.Proxy)}, addr != ""
 }
 
-// rankForClient orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
-// client only if this one takes no clients.
+// rankForClient orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it
+// gets the client only if this one takes no clients.
 func (v *View) rankForClient(p *proxy, c Client, broker, addr string) []uint64 {
 	draw := sha256.Sum256(append(c.RemoteIP.AsSlice(), addr...))
 	return []uint64{
@@ -136,8 +136,8 @@ func (v *View) acceptsHandshake(p *proxy, c Client) bool {
 		(here.GetRequiresClientCertificate() || !there.GetRequiresClientCertificate())
 }
 
-// equivalentPorts returns the ports of p that correspond to the port which this proxy would name: the broker group's own,
-// the main port, or a further port with the same number.
+// equivalentPorts returns the ports of p that correspond to the port which this proxy would name: the broker group's
+// own, the main port, or a further port with the same number.
 func (v *View) equivalentPorts(p *proxy, c Client, broker string) (ports []port) {
 	isOfGroup := func(at port) bool { return at.brokerName == broker }
 	switch {

@@ -50,7 +50,7 @@ func (b *Broker) findCachedTopic(name string, f requiredFreshness) (brokerTopic,
 // findTopic looks up a topic and the broker group's restriction in parallel.
 func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness) (found brokerTopic) {
 	var marker sync.WaitGroup
-	marker.Go(func() { found.restriction = b.loadRestriction(ctx, f) })
+	marker.Go(func() { found.restriction = b.getRestriction(ctx, f) })
 	found.cached = b.topicCache.getWithState(ctx, name, f)
 	marker.Wait()
 	return found
@@ -64,8 +64,8 @@ func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredF
 	return all
 }
 
-// freshnessForTarget is like freshnessAt, for a request that only one broker group will serve. Such a request does not wait
-// for another broker group that has answered before.
+// freshnessForTarget is like freshnessAt, for a request that only one broker group will serve. Such a request does not
+// wait for another broker group that has answered before.
 func (c *Cluster) freshnessForTarget(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
 	if f = c.freshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
 		return cachedOrFirstLookup

@@ -162,7 +162,7 @@ func (c *cache[E]) getWithState(ctx context.Context, name string, f requiredFres
 	return e
 }
 
-// getWithoutWaiting is like load, but returns false instead of waiting for a lookup.
+// getWithoutWaiting is like getWithState, but returns false instead of waiting for a lookup.
 func (c *cache[E]) getWithoutWaiting(name string, f requiredFreshness) (cached[E], bool) {
 	if f == freshIfQuick || f == alwaysFresh {
 		return cached[E]{}, false

@@ -72,7 +72,7 @@ type Broker struct {
 	consumeStartTimes sync.Map // It has a cachedStartTime for each groupTopic that has started here.
 
 	Addresses            Addresses
-	nodeRoster           *roster.Roster // It knows which listed nodes really belong to the broker group.
+	roster               *roster.Roster // It knows which listed nodes really belong to the broker group.
 	health               health
 	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
 	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
@@ -210,7 +210,7 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
 	b := &Broker{
-		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, nodeRoster: r,
+		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
 			Appender: node.NewAppender(c.opts.Network, storage), Consumer: node.NewConsumer(c.opts.Network, groups),
@@ -248,7 +248,7 @@ func (c *Cluster) Broker(name string) *Broker {
 // ClusterNames returns the brokerClusterName of the broker groups that have answered, each name once.
 func (c *Cluster) ClusterNames() (names []string) {
 	for _, b := range c.brokers {
-		if name := b.nodeRoster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
+		if name := b.roster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -258,8 +258,8 @@ func (c *Cluster) ClusterNames() (names []string) {
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
 	WithRemedy("check `storages` of the proxy and `tandemctl status`")
 
-// CheckReady fails until a master was reached, or an acting master. The loss of a master does not count: it would take all
-// proxies out of their balancer at once, and clients would lose their connections for a failover.
+// CheckReady fails until a master was reached, or an acting master. The loss of a master does not count: it would take
+// all proxies out of their balancer at once, and clients would lose their connections for a failover.
 func (c *Cluster) CheckReady(context.Context) error {
 	if !c.everReachedMaster.Load() {
 		return errNotReady

@@ -78,14 +78,15 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return nil
 }
 
-// pollForLeader looks for a master until ctx ends, sooner while that fails. It calls find unless the nodes' heartbeats confirm
-// the last master. It passes every result to onResult, and calls onChange with each failure and each new address.
+// pollForLeader looks for a master until ctx ends, sooner while that fails. It calls find unless the nodes' heartbeats
+// confirm the last master. It passes every result to onResult, and calls onChange with each failure and each new
+// address.
 func (b *Broker) pollForLeader(
 	ctx context.Context, nodes *heartbeats, find func(context.Context) (string, error),
 	onResult func(context.Context, string, error), onChange func(string, error),
 ) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: PollInterval}
-	for last, confirmed := "?", false; b.nodeRoster.Survey(ctx) == nil; {
+	for last, confirmed := "?", false; b.roster.Survey(ctx) == nil; {
 		probe, cancel := context.WithTimeout(ctx, PollTimeout)
 		addr, err := last, error(nil)
 		if !confirmed {
@@ -225,9 +226,9 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 
 // logForeignNodes logs each listed node that is not used, as it belongs to another broker group or may.
 func (b *Broker) logForeignNodes(ctx context.Context, log *slog.Logger) {
-	for seen := map[string]string{}; b.nodeRoster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
+	for seen := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
 		for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
-			err := b.nodeRoster.Refusal(addr)
+			err := b.roster.Refusal(addr)
 			if reason := errdefs.ReasonOf(err); reason != seen[addr] {
 				seen[addr] = reason
 				if err != nil {
@@ -245,7 +246,6 @@ func (b *Broker) countForeignNodes() (n int64) {
 	return n
 }
 
-// registerHealthGauges makes the gauges of what the polls find.
 func (c *Cluster) registerHealthGauges(set *instrument.Set) {
 	gauge := func(name, unit, about string, of func(*Broker) int64) {
 		set.Gauges(name, unit, about, func(see instrument.Observe) {

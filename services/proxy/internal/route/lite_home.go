@@ -86,12 +86,11 @@ func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (QueueData
 	}
 }
 
-// homeSearchOutcome says why searchHome has returned a broker group.
 type homeSearchOutcome uint8
 
 const (
 	homeFound     homeSearchOutcome = iota // The broker group has the lite topic.
-	homeChosen                             // No broker group is known to have the lite topic, and this one gets the send.
+	homeChosen                             // No broker group is known to have the lite topic; this one gets the send.
 	homeUndecided                          // The decision has to wait for this broker group.
 )
 

@@ -154,7 +154,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 	case !b.Up() && !taken:
 		return nil
 	case !b.Up():
-		if !last.HasDisplacedNames && queueLayoutOf(last.parentSnapshot) != queueLayoutOf(t) { // The hashes may lead elsewhere.
+		if !last.HasDisplacedNames && queueLayoutOf(last.parentSnapshot) != queueLayoutOf(t) { // Hashes may move.
 			last.HasDisplacedNames, last.displacedFlagSaved = true, false
 		}
 	case last.needsRefresh(layoutAge, now):

@@ -46,8 +46,8 @@ func (r permRestriction) forTopic(name string) permRestriction {
 	return r
 }
 
-// loadRestriction returns which permissions the broker group has lost, as far as that is known.
-func (b *Broker) loadRestriction(ctx context.Context, f requiredFreshness) permRestriction {
+// getRestriction returns which permissions the broker group has lost, as far as that is known.
+func (b *Broker) getRestriction(ctx context.Context, f requiredFreshness) permRestriction {
 	marker, _ := b.topicCache.get(ctx, rocketmq.TopicWiped, f)
 	return restrictionOf(marker)
 }
@@ -68,19 +68,20 @@ func (b *Broker) saveRestriction(ctx context.Context, r permRestriction) (err er
 	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
 		return err
 	}
-	b.loadRestriction(ctx, alwaysFresh) // This refreshes the cache for the next request.
+	b.getRestriction(ctx, alwaysFresh) // This refreshes the cache for the next request.
 	return nil
 }
 
 // WipeWritePerm takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its
 // topics stay as they are, so it still stores what is sent to it.
 func (b *Broker) WipeWritePerm(ctx context.Context) error {
-	return b.saveRestriction(ctx, permRestriction{writeWiped: true, deniedPerm: b.loadRestriction(ctx, alwaysFresh).deniedPerm})
+	return b.saveRestriction(ctx,
+		permRestriction{writeWiped: true, deniedPerm: b.getRestriction(ctx, alwaysFresh).deniedPerm})
 }
 
 // AddWritePerm undoes WipeWritePerm, and also lets brokerPermission permit writing again.
 func (b *Broker) AddWritePerm(ctx context.Context) error {
-	return b.saveRestriction(ctx, permRestriction{deniedPerm: b.loadRestriction(ctx, alwaysFresh).deniedPerm & permRead})
+	return b.saveRestriction(ctx, permRestriction{deniedPerm: b.getRestriction(ctx, alwaysFresh).deniedPerm & permRead})
 }
 
 // SetPermission sets brokerPermission. As in RocketMQ, that also ends an earlier WipeWritePerm.
@@ -90,12 +91,12 @@ func (b *Broker) SetPermission(ctx context.Context, perm int32) error {
 
 // Permission returns the current brokerPermission.
 func (b *Broker) Permission(ctx context.Context) int32 {
-	return permReadWrite &^ b.loadRestriction(ctx, alwaysFresh).deniedPerm
+	return permReadWrite &^ b.getRestriction(ctx, alwaysFresh).deniedPerm
 }
 
 // RefusesReads reports whether brokerPermission has forbidden reading a moment ago.
 func (b *Broker) RefusesReads(ctx context.Context) bool {
-	return b.loadRestriction(ctx, recentlyCached).deniedPerm&permRead != 0
+	return b.getRestriction(ctx, recentlyCached).deniedPerm&permRead != 0
 }
 
 // Perm returns the topic's perm without what brokerPermission forbids.

@@ -42,7 +42,7 @@ func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 }
 
 // IsGroupMember is false for a listed node that belongs, or may belong, to another broker group.
-func (b *Broker) IsGroupMember(addr string) bool { return b.nodeRoster.Refusal(addr) == nil }
+func (b *Broker) IsGroupMember(addr string) bool { return b.roster.Refusal(addr) == nil }
 
 // RouteReport describes the broker group as this proxy sees it. The caller may change the result.
 func (b *Broker) RouteReport() *clusterv1.Route {

@@ -155,7 +155,6 @@ func isTopicRefusal(err error) bool {
 	return class == errdefs.NotFound || class == errdefs.PermissionDenied
 }
 
-// healthiestQueueDatas returns the writable queues of the broker groups that are in the best state.
 func healthiestQueueDatas(all []QueueData) []QueueData {
 	best, highest := make([]QueueData, 0, len(all)), 0
 	for _, s := range all {
@@ -181,8 +180,8 @@ func (b *Broker) healthRank() int {
 	return 2
 }
 
-// putWithoutWaiting puts without waiting for a master, and reports whether another broker group should get the batch. With spare,
-// it leaves half of the time for another broker group.
+// putWithoutWaiting puts without waiting for a master, and reports whether another broker group should get the batch.
+// With spare, it leaves half of the time for another broker group.
 func (b *Broker) putWithoutWaiting(
 	ctx context.Context, queue int32, batch Batch, spare bool,
 ) (results []*client.Result, again bool, err error) {
@@ -236,7 +235,6 @@ func (b *Broker) put(
 	return results, err
 }
 
-// countSendQueues counts the queues that sends go to.
 func countSendQueues(groups []QueueData) (n int32) {
 	for _, s := range groups {
 		n += s.sendQueueCount

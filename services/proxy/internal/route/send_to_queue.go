@@ -63,8 +63,8 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 // lastTryTimeout is the timeout of a put at a broker group that is known to have no master, in case one has just come.
 const lastTryTimeout = 250 * time.Millisecond
 
-// PrepareFirstTry fills in the first try of a put, and returns false if the batch is too large for that. The caller then
-// starts the try by DataPath.Start, and calls Put when it has ended.
+// PrepareFirstTry fills in the first try of a put, and returns false if the batch is too large for that. The caller
+// then starts the try by DataPath.Start, and calls Put when it has ended.
 func (b *Broker) PrepareFirstTry(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
 	batch.EnsurePutID()
 	if put := batch.toPut(batch.retryPolicy(), queue); b.DataPath.PrepareFirstTry(ctx, &put, first) {

@@ -28,8 +28,8 @@ func (b *Broker) fetchTopic(ctx context.Context, name string) (*config.Topic, er
 	return found.Topic, nil
 }
 
-// isSlaveAnswerStale reports whether a slave's answer may be out of date. newest is the master's last known version, and had says
-// that the topic existed at the last lookup.
+// isSlaveAnswerStale reports whether a slave's answer may be out of date. newest is the master's last known version,
+// and had says that the topic existed at the last lookup.
 func isSlaveAnswerStale(found config.Found, newest *config.Version, had bool) bool {
 	if found.Topic == nil {
 		return found.Stale || had

@@ -42,7 +42,7 @@ type QueueData struct {
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
 
-	// sendQueueCount counts the writable queues that sends go to. A queue beyond the read queues would hide its messages.
+	// sendQueueCount counts the queues that sends go to. A queue beyond the read queues would hide its messages.
 	sendQueueCount int32
 	deniedPerm     int32 // It has the permission bits that brokerPermission lacks.
 }
@@ -149,7 +149,6 @@ func createdOrExists(err error) bool {
 	return err == nil || errdefs.ClassOf(err) == errdefs.AlreadyExists
 }
 
-// isRetryOrDLQ reports whether a topic has the retries or the dead letters of a consumer group.
 func isRetryOrDLQ(topic string) bool {
 	return strings.HasPrefix(topic, rocketmq.RetryPrefix) || strings.HasPrefix(topic, rocketmq.DeadLetterPrefix)
 }
@@ -244,8 +243,8 @@ func messageTypeOf(t *config.Topic) string {
 	return rocketmq.TopicType(t.GetAttributes())
 }
 
-// ConsumerGroup returns the current settings of a consumer group in the first broker group that has it. Where none has, and
-// the options let the first receive create it, the settings are nil, which means the defaults.
+// ConsumerGroup returns the current settings of a consumer group in the first broker group that has it. Where none has,
+// and the options let the first receive create it, the settings are nil, which means the defaults.
 func (c *Cluster) ConsumerGroup(ctx context.Context, name string) (*config.Group, error) {
 	var unknown error
 	for _, f := range []requiredFreshness{freshIfQuick, alwaysFresh} {

@@ -33,7 +33,7 @@ func (t Topic) CanSendElsewhere(b *Broker) bool {
 // AutoCreateTemplate returns the topic whose route classic producers take for one that does not exist yet.
 func (c *Cluster) AutoCreateTemplate(ctx context.Context, e *config.Topic) Topic {
 	datas, _ := AskAll(c.brokers, func(b *Broker) (QueueData, error) {
-		closed := b.loadRestriction(ctx, c.freshnessAt(b, freshIfQuick))
+		closed := b.getRestriction(ctx, c.freshnessAt(b, freshIfQuick))
 		closed.writeWiped = closed.writeWiped || c.isBrokerRetiring(ctx, b, c.freshnessAt(b, freshIfQuick))
 		return queueDataOf(b, e, closed), nil
 	})

@@ -27,7 +27,7 @@ func epochsFromWire(es []*storagev1.Epoch) (epochs.History, error) {
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 	return &storagev1.PromiseResponse{
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: h.Promised.ID,
-		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.GrantedPromise,
+		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.GavePromise,
 		OpenMaster: h.WritableMaster,
 		HaAddress:  h.HAAddress, FileSize: h.FileSize, Empty: h.LacksHistory, Required: int32(h.RequiredSlaves),
 		RequiredInForce: RequiredInForce(h.GroupAcks), Ballot: ballotToWire(h.Ballot),
@@ -53,7 +53,7 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.PeerState{
 		NodeID: r.GetNodeId(), Epochs: l, Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
-		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), GrantedPromise: r.GetPromised(),
+		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), GavePromise: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), LacksHistory: r.GetEmpty(),
 		RequiredSlaves: int(r.GetRequired()), GroupAcks: requiredFromWire(r.GetRequiredInForce()),
 		ProcessID: r.GetProcessId(), WitnessProcessID: r.GetWitnessProcessId(), ClockMillis: r.GetClock(),
@@ -92,9 +92,9 @@ func promiseToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
 		Required: int32(p.RequiredSlaves), ProcessId: p.ProcessID, Address: p.Address, Identify: p.IdentifyOnly,
-		Automatic: p.IsElection, KnownEpoch: p.HighestKnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
-		SiteNote: siteNoteToWire(p.Site),
-		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.FirstEpoch})[0], Stopping: p.Stopping,
+		Automatic: p.IsElection, KnownEpoch: p.HighestEpoch, WasMaster: p.WasMaster,
+		WritableMaster: p.WritableMaster, SiteNote: siteNoteToWire(p.Site),
+		Members: p.Members, FirstEpoch: Epochs(epochs.History{p.FirstEpoch})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.MasterClaim),
 	}
 }
@@ -105,7 +105,7 @@ func promiseFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, RequiredSlaves: int(r.GetRequired()),
 		ProcessID: r.GetProcessId(), Address: r.GetAddress(), IdentifyOnly: r.GetIdentify(),
 		Site:       siteNoteFromWire(r.GetSiteNote()),
-		IsElection: r.GetAutomatic(), HighestKnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
+		IsElection: r.GetAutomatic(), HighestEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
 		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(),
 		FirstEpoch: epochs.EntryFromProto(r.GetFirstEpoch()),
 		Stopping:   r.GetStopping(), MasterClaim: claimFromWire(r.GetClaim()),

@@ -27,8 +27,8 @@ func TestPeersLoseNothing(t *testing.T) {
 	l := &fakeLineage{
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
-			GrantedPromise: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, LacksHistory: true, DurableEnd: 1100,
-			RequiredSlaves: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessRecordID: 8},
+			GavePromise: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, LacksHistory: true,
+			DurableEnd: 1100, RequiredSlaves: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessRecordID: 8},
 			CallerUnlisted: true, UnlistedMasterAddr: "r:1", PromotionSurvivors: []int64{1, 2},
 			ProcessID: 5, WitnessProcessID: 6, ClockMillis: 7, Site: site, ListsNoPeers: true,
 			Ballot: epoch.Ballot{
@@ -47,7 +47,7 @@ func TestPeersLoseNothing(t *testing.T) {
 	}
 	promise := epoch.PromiseRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, RequiredSlaves: 2,
-		IsElection: true, HighestKnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
+		IsElection: true, HighestEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
 		FirstEpoch: list[0], Stopping: true,
 		MasterClaim: epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, ConfirmsPuts: true},
 		ProcessID:   5, Address: "a:1", SourceIP: "127.0.0.1", Site: site,

@@ -88,8 +88,9 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) {
 	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.RequiredField("topicFilterType")]
 	t := &config.Topic{
-		Name: r.TopicField("topic"), ReadQueues: r.Int32Field("readQueueNums"), WriteQueues: r.Int32Field("writeQueueNums"),
-		Perm: new(r.Int32Field("perm")), SysFlag: int32(r.IntFieldOr("topicSysFlag", 0)),
+		Name: r.TopicField("topic"), ReadQueues: r.Int32Field("readQueueNums"),
+		WriteQueues: r.Int32Field("writeQueueNums"),
+		Perm:        new(r.Int32Field("perm")), SysFlag: int32(r.IntFieldOr("topicSysFlag", 0)),
 		Order:      r.Fields["order"] == "true",
 		FilterType: configsyncv1.TopicFilterType(filterType),
 	}
@@ -210,7 +211,8 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 }
 
 func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) {
-	name, withOffsets := r.GroupField("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
+	name, withOffsets :=
+		r.GroupField("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
 	return changeEachBroker(r, func(b *broker) error {
 		if err := ignoreNotFound(b.ConfigClient().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
 			return err

@@ -158,7 +158,7 @@ func (h *Handlers) consumerRunningInfo(ctx context.Context, r *request) (answer,
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
 func (h *Handlers) consumeDirectly(ctx context.Context, r *request) (answer, error) {
-	b, body, err := h.recordAtLogOffset(ctx, r, logOffsetOfMessageID(r, "msgId"))
+	b, body, err := h.recordAtOffset(ctx, r, logOffsetOfMessageID(r, "msgId"))
 	if err != nil {
 		return answer{}, err
 	}

@@ -60,7 +60,7 @@ func isUnsubscribed(_ string, lags []*config.Lag) bool {
 	return slices.ContainsFunc(lags, (*config.Lag).GetUnsubscribed)
 }
 
-// fetchLagsByTopic returns a group's lag in these topics. An empty list means all topics in which the group has offsets.
+// fetchLagsByTopic returns a group's lag in these topics. An empty list means all topics in which it has offsets.
 func fetchLagsByTopic(ctx context.Context, b *broker, group string, topics []string) (topicLags, error) {
 	byTopic, prefix := topicLags{}, ""
 	for _, topic := range topics {
@@ -156,7 +156,7 @@ type queueProgress struct {
 
 	BrokerOffset          int64 `json:"brokerOffset"`
 	ConsumerOffset        int64 `json:"consumerOffset"`
-	LastConsumedStoreTime int64 `json:"lastTimestamp"` // of the last consumed message, in ms since 1970; 0: there is none
+	LastConsumedStoreTime int64 `json:"lastTimestamp"` // in ms since 1970; 0: there is none
 	PullOffset            int64 `json:"pullOffset"`
 }
 

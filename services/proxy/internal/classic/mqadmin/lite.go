@@ -47,7 +47,6 @@ func (h *Handlers) liteRequestTypes() []classic.RequestType {
 	}
 }
 
-// fetchParentTopic returns the entry of a topic of the type LITE.
 func fetchParentTopic(ctx context.Context, b *broker, name string) (*config.Topic, error) {
 	t, err := b.ConfigClient().Topics().Get(ctx, name)
 	switch kind := rocketmq.TopicType(t.GetAttributes()); {
@@ -86,7 +85,6 @@ func liteGroupsByParent(ctx context.Context, r *request, b *broker) (map[string]
 	})
 }
 
-// fetchQueuePage asks for one page of the broker group's queues.
 func fetchQueuePage(
 	ctx context.Context, b *broker, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {

@@ -218,8 +218,8 @@ func logOffsetOfMessageID(r *request, name string) int64 {
 	return int64(offset)
 }
 
-// recordAtLogOffset returns the record at the offset of a message id. At a shared port, each broker group is asked for it.
-func (h *Handlers) recordAtLogOffset(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
+// recordAtOffset returns the record at the offset of a message id. At a shared port, each broker group is asked for it.
+func (h *Handlers) recordAtOffset(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
 	brokers, topic := r.TargetBrokers(), r.Fields["topic"]
 	if r.Err != nil {
 		return nil, nil, r.Err
@@ -261,7 +261,7 @@ func (h *Handlers) viewMessage(ctx context.Context, r *request) (answer, error) 
 	if _, err := awaitReceiveQuota(ctx, r); err != nil {
 		return answer{}, err
 	}
-	_, record, err := h.recordAtLogOffset(ctx, r, r.OffsetField("offset"))
+	_, record, err := h.recordAtOffset(ctx, r, r.OffsetField("offset"))
 	r.Caller.Received(len(record))
 	return answer{Body: record}, err
 }

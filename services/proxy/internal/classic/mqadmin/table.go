@@ -10,7 +10,8 @@ import (
 
 // RequestTypes lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
 func (h *Handlers) RequestTypes() []classic.RequestType {
-	return slices.Concat(h.messageRequestTypes(), h.clusterRequestTypes(), h.queryRequestTypes(), h.changeRequestTypes(),
+	return slices.Concat(h.messageRequestTypes(), h.clusterRequestTypes(), h.queryRequestTypes(),
+		h.changeRequestTypes(),
 		h.routeRequestTypes(), h.accountRequestTypes(), h.liteRequestTypes(), unsupportedRequestTypes())
 }
 
@@ -180,8 +181,9 @@ func (h *Handlers) changeRequestTypes() []classic.RequestType {
 		},
 		{
 			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.updateGroupForbidden, IsAdminChange: true,
-			Right: classic.OnGroup(rights.Update, "group"),
-			About: "set, lift or show a ban on a group's push consumers reading a topic", TandemctlCommand: "group update",
+			Right:            classic.OnGroup(rights.Update, "group"),
+			About:            "set, lift or show a ban on a group's push consumers reading a topic",
+			TandemctlCommand: "group update",
 		},
 		{
 			Code: 222, Name: "INVOKE_BROKER_TO_RESET_OFFSET", Handler: h.resetOffsets, IsAdminChange: true,

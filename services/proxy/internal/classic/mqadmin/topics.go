@@ -186,7 +186,6 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 // offsetRange are the first and the next offset of a queue.
 type offsetRange struct{ min, max int64 }
 
-// fetchQueueBounds returns the bounds of a topic's queues, by id.
 func fetchQueueBounds(ctx context.Context, b *broker, topic string) (map[int32]offsetRange, error) {
 	all := map[int32]offsetRange{}
 	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {

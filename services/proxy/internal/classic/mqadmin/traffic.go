@@ -19,7 +19,6 @@ const (
 	sentBackMessages = storagev1.TrafficKind_TRAFFIC_KIND_SENT_BACK
 )
 
-// trafficCountGetter picks the messages, the bytes or the calls from a traffic count.
 type trafficCountGetter = func(*storagev1.TrafficCount) int64
 
 func getTraffic(

@@ -43,7 +43,6 @@ func (c *Cleaner) expiredEndAt(now time.Time, known *expiredFiles, f Facts) int6
 	return known.end
 }
 
-// findExpired fills in the facts about the age of files.
 func (c *Cleaner) findExpired(f *Facts, now time.Time) {
 	f.ExpiredEnd = c.expiredEndAt(now, &c.expiredByOwnClock, *f)
 	if c.opts.AgeEvidence == nil || f.ExpiredEnd <= f.FirstOffset {

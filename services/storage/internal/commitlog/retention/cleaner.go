@@ -137,7 +137,8 @@ func (c *Cleaner) Run(ctx context.Context) error {
 // RunRound removes what is due now.
 func (c *Cleaner) RunRound(ctx context.Context) {
 	if written := c.log.Written(); written != c.writtenMark {
-		c.writtenMark, c.expiredByOwnClock, c.expiredByPeerClock, c.indexesFirstOffset = written, expiredFiles{}, expiredFiles{}, 0
+		c.writtenMark, c.expiredByOwnClock, c.expiredByPeerClock, c.indexesFirstOffset =
+			written, expiredFiles{}, expiredFiles{}, 0
 	}
 	s := c.State()
 	was := s.HoldReason
@@ -147,7 +148,8 @@ func (c *Cleaner) RunRound(ctx context.Context) {
 	}
 	if s.HoldReason != ReasonArchiveLacks {
 		c.heldForArchiveSince = time.Time{}
-	} else if c.heldForArchiveSince = cmp.Or(c.heldForArchiveSince, time.Now()); time.Since(c.heldForArchiveSince) < c.opts.ArchiveGrace {
+	} else if c.heldForArchiveSince = cmp.Or(c.heldForArchiveSince, time.Now()); time.Since(c.heldForArchiveSince) <
+		c.opts.ArchiveGrace {
 		s.HeldBytes, s.HoldReason, s.Remedy = 0, "", ""
 	}
 	if s.HoldReason != "" && s.HoldReason != was {
@@ -206,7 +208,8 @@ func (c *Cleaner) collectFacts() (f Facts, peer int64) {
 	now := time.Now()
 	f = Facts{
 		FirstOffset: c.log.FirstOffset(), End: c.writtenMark.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
-		DispatchedEnd: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstUndelivered: None, ArchiveNeedsFrom: None,
+		DispatchedEnd: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstUndelivered: None,
+		ArchiveNeedsFrom: None,
 	}
 	f.PeerNeedsFrom, peer = c.holds.PeerNeeds()
 	if c.opts.Policy.MaxAge > 0 {

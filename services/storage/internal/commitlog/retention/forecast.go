@@ -69,9 +69,9 @@ type DiskUsage struct {
 	BytesOlderThan func(age time.Duration) int64
 }
 
-// ForecastDiskFull returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
-// rate is 0 if that is not within the hour. The policy does not count while files wait for the archive: only a nearly
-// full disk removes them, and their messages are then lost to a restore.
+// ForecastDiskFull returns when the disk will be full in spite of a policy, and at which rate in bytes a second it
+// fills. The rate is 0 if that is not within the hour. The policy does not count while files wait for the archive: only
+// a nearly full disk removes them, and their messages are then lost to a restore.
 func (t *UsageTrend) ForecastDiskFull(p Policy, d DiskUsage) (in time.Duration, rate int64) {
 	if t.archiveWaitSamples > 1 { // a single sample may have met a node that was just looking into the archive
 		p = Policy{}

@@ -55,8 +55,8 @@ type Facts struct {
 	FirstOffset, End, FileSize int64
 	// ExpiredEnd is the end of the files that are older than Policy.MaxAge.
 	ExpiredEnd int64
-	// UnconfirmedAgeBytes is the size of the last of these files, whose age no second clock confirms. ClockAheadOfPeer is by
-	// how much this node's clock is ahead of that clock; 0: not known.
+	// UnconfirmedAgeBytes is the size of the last of these files, whose age no second clock confirms. ClockAheadOfPeer
+	// is by how much this node's clock is ahead of that clock; 0: not known.
 	UnconfirmedAgeBytes int64
 	ClockAheadOfPeer    time.Duration
 	Hour                int
@@ -64,8 +64,8 @@ type Facts struct {
 	DiskUsed, DiskFree int64
 	// DispatchedEnd is the offset up to which the log is durable and in the indexes.
 	DispatchedEnd int64
-	// PeerNeedsFrom is the first offset that an in-sync peer lacks. FirstUndelivered is the offset of the first undelivered
-	// message. Both may be None.
+	// PeerNeedsFrom is the first offset that an in-sync peer lacks. FirstUndelivered is the offset of the first
+	// undelivered message. Both may be None.
 	PeerNeedsFrom, FirstUndelivered int64
 	// ArchiveNeedsFrom is the first offset that the archive lacks, or None.
 	ArchiveNeedsFrom int64
@@ -73,7 +73,7 @@ type Facts struct {
 
 // Decision says what to remove.
 type Decision struct {
-	// NewFirstOffset is the log's new first offset. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
+	// Cause is the first of ByAge, BySize and ByDisk that asks for NewFirstOffset.
 	NewFirstOffset int64
 	Cause          string
 	// HeldBytes is the size of the files that are also due, but stay for HoldReason.
@@ -98,7 +98,8 @@ func Decide(p Policy, f Facts) Decision {
 		due = min(due, agreed)
 		d.NewFirstOffset = due
 	}
-	peer, waiting, archive := f.fileStart(f.PeerNeedsFrom), f.fileStart(f.FirstUndelivered), f.fileStart(f.ArchiveNeedsFrom)
+	peer, waiting, archive :=
+		f.fileStart(f.PeerNeedsFrom), f.fileStart(f.FirstUndelivered), f.fileStart(f.ArchiveNeedsFrom)
 	if p.ForceDiskPercent > 0 {
 		d.keepFrom(max(waiting, room), ReasonMessagesWait)
 	} else {
@@ -137,9 +138,9 @@ func (p Policy) dueOffsets(f Facts, room int64) (age, size, disk int64) {
 		size = f.firstAfterFreeing(f.End - f.FirstOffset - p.MaxSize)
 	}
 	if p.ForceDiskPercent > 0 {
-		disk = max(f.firstAfterFreeing(f.usedBytesAbovePercent(p.ForceDiskPercent)), room)
+		disk = max(f.firstAfterFreeing(f.usedBytesAbove(p.ForceDiskPercent)), room)
 	}
-	short := max(room, disk) > f.FirstOffset || p.AnyHourDiskPercent > 0 && f.usedBytesAbovePercent(p.AnyHourDiskPercent) > 0
+	short := max(room, disk) > f.FirstOffset || p.AnyHourDiskPercent > 0 && f.usedBytesAbove(p.AnyHourDiskPercent) > 0
 	if p.MaxAge > 0 && (short || len(p.DeleteHours) == 0 || slices.Contains(p.DeleteHours, f.Hour)) {
 		age = f.fileStart(f.ExpiredEnd)
 	}
@@ -152,7 +153,7 @@ func (d *Decision) keepFrom(from int64, reason string) {
 	}
 }
 
-// fileStart returns the start of the file that holds offset, at least First.
+// fileStart returns the start of the file that holds offset, at least FirstOffset.
 func (f Facts) fileStart(offset int64) int64 { return max(offset-offset%f.FileSize, f.FirstOffset) }
 
 // firstAfterFreeing returns the first offset after the removal of at least n bytes.
@@ -160,7 +161,6 @@ func (f Facts) firstAfterFreeing(n int64) int64 {
 	return f.fileStart(f.FirstOffset + n + f.FileSize - 1)
 }
 
-// usedBytesAbovePercent returns by how many bytes the use of the disk exceeds percent.
-func (f Facts) usedBytesAbovePercent(percent int) int64 {
+func (f Facts) usedBytesAbove(percent int) int64 {
 	return f.DiskUsed - (f.DiskUsed/100+f.DiskFree/100)*int64(percent)
 }

@@ -103,7 +103,8 @@ func TestRecords(t *testing.T) {
 				t.Errorf("got  %q\nwant %q", v.said, tc.want)
 			}
 			all, err := r.List()
-			if err != nil || len(all) != 1 || all[0].From != tc.from || all[0].To != tc.to || all[0].TruncatingEpoch != 3 {
+			if err != nil || len(all) != 1 || all[0].From != tc.from || all[0].To != tc.to ||
+				all[0].TruncatingEpoch != 3 {
 				t.Errorf("list %+v, %v", all, err)
 			}
 		})

@@ -15,7 +15,7 @@ import (
 // Op is one truncation or reset of a log; offsets in bytes. FORMAT.md has its file.
 type Op struct {
 	NewEnd     int64 `json:"to"`    // the new end
-	EmptiesLog bool  `json:"reset"` // nothing before To stays either: To is a multiple of the file size
+	EmptiesLog bool  `json:"reset"` // nothing before NewEnd stays either: NewEnd is a multiple of the file size
 	OldEnd     int64 `json:"end"`   // the old end
 	// RollbackDir is the rollback folder that takes the files from SaveFrom on; empty: they are removed.
 	RollbackDir string `json:"keep,omitempty"`

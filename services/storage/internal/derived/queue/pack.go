@@ -187,7 +187,8 @@ func (s *Set) packedQueues() (
 		if e := q.files.Packed(); e != nil {
 			item := queuefile.QueueToPack{UnitRange: e.UnitRange, Read: e.ReadAt}
 			item.From = min(q.extent(e.From).From, e.To-1)
-			queues, entries, items, size = append(queues, q), append(entries, e), append(items, item), size+item.PackedSize()
+			queues, entries, items, size =
+				append(queues, q), append(entries, e), append(items, item), size+item.PackedSize()
 		}
 	}
 	return queues, entries, items, size

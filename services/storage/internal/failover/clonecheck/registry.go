@@ -37,10 +37,10 @@ type Options struct {
 type Registry struct {
 	opts Options
 
-	mu                   sync.Mutex // guards the following fields and each history; never held during a call
-	logicalClock         LogicalTime
-	probeAnswerByAddress map[string]probeAnswer
-	historyByCaller      map[Caller]*callHistory
+	mu              sync.Mutex // guards the following fields and each history; never held during a call
+	logicalClock    LogicalTime
+	probeAnswers    map[string]probeAnswer
+	historyByCaller map[Caller]*callHistory
 }
 
 // callHistory is what is known of the calls of one process.
@@ -60,7 +60,7 @@ type DuplicateReport struct {
 
 // New makes an empty Registry.
 func New(o Options) *Registry {
-	return &Registry{opts: o, probeAnswerByAddress: map[string]probeAnswer{}, historyByCaller: map[Caller]*callHistory{}}
+	return &Registry{opts: o, probeAnswers: map[string]probeAnswer{}, historyByCaller: map[Caller]*callHistory{}}
 }
 
 // NextProbeSeq numbers a probe of an address before it is sent. ObserveProbe needs that number.
@@ -75,16 +75,16 @@ func (r *Registry) NextProbeSeq() LogicalTime {
 func (r *Registry) ObserveProbe(address string, asked LogicalTime, h epoch.PeerState, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last, known := r.probeAnswerByAddress[address]
+	last, known := r.probeAnswers[address]
 	switch class := errdefs.ClassOf(err); {
 	case asked < last.probeSeq:
 	case err == nil:
 		if !known {
-			evictOldest(r.probeAnswerByAddress, func(a, b probeAnswer) int { return cmp.Compare(a.probeSeq, b.probeSeq) })
+			evictOldest(r.probeAnswers, func(a, b probeAnswer) int { return cmp.Compare(a.probeSeq, b.probeSeq) })
 		}
-		r.probeAnswerByAddress[address] = probeAnswer{asked, h.NodeID, h.ProcessID}
+		r.probeAnswers[address] = probeAnswer{asked, h.NodeID, h.ProcessID}
 	case !r.opts.RequireProbeAnswer && (class == errdefs.Unauthenticated || class == errdefs.PermissionDenied):
-		delete(r.probeAnswerByAddress, address) // While ACLs are being turned on, calls may pass in one direction only.
+		delete(r.probeAnswers, address) // While ACLs are being turned on, calls may pass in one direction only.
 	}
 }
 
@@ -100,7 +100,7 @@ func (r *Registry) AddressOf(nodeID int64, among []string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, address := range among {
-		if last, known := r.probeAnswerByAddress[address]; known && last.nodeID == nodeID {
+		if last, known := r.probeAnswers[address]; known && last.nodeID == nodeID {
 			return address
 		}
 	}
@@ -124,7 +124,7 @@ func (r *Registry) recordCall(c Caller) *callHistory {
 func (r *Registry) CheckWithoutProbe(c Caller) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return judge(c, r.recordCall(c).firstCallSeq, r.probeAnswerByAddress[c.Address], r.opts.RequireProbeAnswer)
+	return judge(c, r.recordCall(c).firstCallSeq, r.probeAnswers[c.Address], r.opts.RequireProbeAnswer)
 }
 
 // Check returns the verdict on a caller. It first probes the address if the caller is new, absent or a duplicate.

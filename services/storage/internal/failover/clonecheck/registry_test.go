@@ -75,7 +75,7 @@ func TestARegisterIsBounded(t *testing.T) {
 		r.CheckWithoutProbe(Caller{NodeID: int64(i)})
 		r.ObserveProbe(strconv.Itoa(i), r.NextProbeSeq(), epoch.PeerState{}, nil)
 	}
-	if len(r.historyByCaller) != maxEntries || len(r.probeAnswerByAddress) != maxEntries {
-		t.Errorf("%d callers and %d addresses", len(r.historyByCaller), len(r.probeAnswerByAddress))
+	if len(r.historyByCaller) != maxEntries || len(r.probeAnswers) != maxEntries {
+		t.Errorf("%d callers and %d addresses", len(r.historyByCaller), len(r.probeAnswers))
 	}
 }

@@ -119,7 +119,6 @@ func (e *Elector) proposeInSyncNodes(s LocalState, nodes []int64) bool {
 	return true
 }
 
-// witnessHasSaved reports whether the witness has saved the last request.
 func (e *Elector) witnessHasSaved(s LocalState) bool {
 	r, asked := e.witnessRecord(s), e.solo.requestedRecord
 	return r.ID == asked.ID && r.Epoch == asked.Epoch && r.Seq == asked.Seq
@@ -138,8 +137,8 @@ func (e *Elector) TryConfirmAlone(s LocalState, flushed int64) bool {
 	return true
 }
 
-// TryConfirmTablesAlone reports whether the master may confirm the committed table version without its slave. If so, the
-// slave has to compare its tables with that version before it is in the record again.
+// TryConfirmTablesAlone reports whether the master may confirm the committed table version without its slave. If so,
+// the slave has to compare its tables with that version before it is in the record again.
 func (e *Elector) TryConfirmTablesAlone(s LocalState) bool {
 	if !e.IsSolo(s) {
 		return false
@@ -158,7 +157,7 @@ func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
 		if e.MembersAgreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
-	case len(asked.InSync) == 1 && !e.solo.confirmsAlone && !e.couldServeAlone(s): // The master has failed since it asked.
+	case len(asked.InSync) == 1 && !e.solo.confirmsAlone && !e.couldServeAlone(s): // It has failed since it asked.
 	case asked.ID == r.Record.ID && !e.witnessHasSaved(s):
 		r.Action, r.Record.Seq = WitnessSave, asked.Seq
 		r.Record.InSync, r.Record.SharedEnd = asked.InSync, asked.SharedEnd

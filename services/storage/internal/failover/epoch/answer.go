@@ -23,8 +23,8 @@ type SlaveState struct {
 	FullResync bool
 }
 
-// ReportedFirstOffset returns the first offset that the slave names to its upstream. A slave that starts anew offers an empty
-// log, which an upstream of any release answers with ActionReset.
+// ReportedFirstOffset returns the first offset that the slave names to its upstream. A slave that starts anew offers an
+// empty log, which an upstream of any release answers with ActionReset.
 func (o SlaveState) ReportedFirstOffset() int64 {
 	if o.FullResync {
 		return o.End
@@ -186,7 +186,7 @@ func (w disabledRules) checkDivergence(l Lineage, o SlaveState, a FollowAnswer) 
 	if m.needsChecksums || act != a.Action || off != a.Offset {
 		return 0, refusedPlan(ReasonBadAnswer, "the upstream asks for a truncation that the epochs do not: run the same version on both nodes")
 	}
-	ahead := w.isSlaveMerelyAhead(m, a.Epochs, a.End, l.Epochs, o.End)
+	ahead := w.slaveIsAhead(m, a.Epochs, a.End, l.Epochs, o.End)
 	if ahead && !a.WritableMaster && w.enabled(ruleChainAhead) && w.enabled(ruleNotWritable) {
 		return 0, refusedPlan(ReasonAhead, "this node is ahead of the slave that it is to follow: wait, or follow the master")
 	}

@@ -63,7 +63,9 @@ func TestANewEpochOnTheSameMaster(t *testing.T) {
 // TestACopiedEpochIsNotContinued: a master that had stopped cleanly copies the log of another one and takes over its list. That it
 // was writable itself must not make it go on with the other's epoch.
 func TestACopiedEpochIsNotContinued(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), WasWritable: true}
+	l := Lineage{
+		Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), WasWritable: true,
+	}
 	p := DecideFollowPlan(SlaveState{Lineage: l, End: 10, FileSize: 1 << 20, CopiesToLead: true}, FollowAnswer{
 		Action: ActionStream, Offset: 10, Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 10, 2)}, FileSize: 1 << 20, End: 20, WritableMaster: true,
 	})

@@ -30,7 +30,8 @@ func (l Lineage) MarshalText() ([]byte, error) {
 	b = fmt.Appendf(b, "role %s\n", l.Role)
 	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, l.Promised.ID)
 	b = fmt.Appendf(b, "candidate %d %016x\n", l.CandidateEpoch.Number, l.CandidateEpoch.ID)
-	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n", l.LacksHistory, l.Unclean, l.WasWritable, l.SyncFlush)
+	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n",
+		l.LacksHistory, l.Unclean, l.WasWritable, l.SyncFlush)
 	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.BootID, l.DurableEnd)
 	b = fmt.Appendf(b, "cluster %q\nbroker %q\nfile-size %d\n", l.Cluster, l.BrokerName, l.FileSize)
 	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.GroupAcks.Min, l.GroupAcks.Max, l.EpochHasMajority)

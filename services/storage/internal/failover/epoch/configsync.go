@@ -158,8 +158,8 @@ func hasHeldFor(since *time.Time, holds bool, now time.Time, d time.Duration) bo
 // the preferred one first. Each has a steady config sync node that lacks no change of the tables.
 func (e *Elector) DecideConfigSyncHandover(s LocalState) (peers []int) {
 	own := s.ConfigSync
-	if own.LeaderlessEpoch == 0 || own.LeaderlessEpoch != s.Lineage.Epochs.Last().Epoch || !e.isServingMaster(s) || s.Stopping ||
-		s.Now.Before(e.nextHandoverAt) {
+	if own.LeaderlessEpoch == 0 || own.LeaderlessEpoch != s.Lineage.Epochs.Last().Epoch || !e.isServingMaster(s) ||
+		s.Stopping || s.Now.Before(e.nextHandoverAt) {
 		return nil
 	}
 	for _, i := range e.Successors(s) {

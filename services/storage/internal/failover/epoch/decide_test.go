@@ -114,7 +114,7 @@ func TestDecideLead(t *testing.T) {
 		}
 		return h
 	}
-	promised := func(h *PeerState) { h.GrantedPromise, h.Promised = true, keyOf(2, 20) }
+	promised := func(h *PeerState) { h.GavePromise, h.Promised = true, keyOf(2, 20) }
 	base := LeadFacts{
 		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key()}, End: 100, SyncMaster: true, NumNodes: 3, RequiredSlaves: 1,
 	}
@@ -197,7 +197,8 @@ func TestDecideLead(t *testing.T) {
 			s.IsPromotion, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
 		}, LeadWait, ReasonLogDiverges, epochs.Key{}},
 		{"promotion after a clean stop", func(s *LeadFacts) {
-			s.IsPromotion, s.CleanStop, s.Lineage.WasWritable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
+			s.IsPromotion, s.CleanStop, s.Lineage.WasWritable, s.Peers =
+				true, true, true, []PeerState{peer(1, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"promotion with too few", func(s *LeadFacts) { s.IsPromotion, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"forced promotion with too few", func(s *LeadFacts) { s.IsPromotion, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
@@ -269,8 +270,8 @@ func TestReadable(t *testing.T) {
 		{"sync flush behind the acks", func(p *MasterProgress) { p.SyncFlush, p.Acked = true, 90 }, 80, LimitFlushed},
 		{"acks of an older epoch", func(p *MasterProgress) { p.Acked = 49 }, 0, LimitAcked},
 		{"too few in sync", func(p *MasterProgress) { p.InSyncSlaves = 0 }, 100, LimitWritten},
-		{"too few in sync, sync flush", func(p *MasterProgress) { p.InSyncSlaves, p.SyncFlush = 0, true }, 80, LimitFlushed},
-		{"too few in sync, refused", func(p *MasterProgress) { p.InSyncSlaves, p.NeedsReplicas = 0, true }, 0, LimitInSync},
+		{"too few, sync flush", func(p *MasterProgress) { p.InSyncSlaves, p.SyncFlush = 0, true }, 80, LimitFlushed},
+		{"too few, refused", func(p *MasterProgress) { p.InSyncSlaves, p.NeedsReplicas = 0, true }, 0, LimitInSync},
 	} {
 		p := base
 		tc.change(&p)

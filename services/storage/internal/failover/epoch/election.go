@@ -41,7 +41,7 @@ func (e *Elector) PromiseRefusal(s LocalState, r PromiseRequest) string {
 
 // voteRefusal returns why the node does not vote for the caller, "" when it does.
 func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
-	returns := r.WasMaster && r.HighestKnownEpoch >= s.Lineage.HighestEpoch().Number
+	returns := r.WasMaster && r.HighestEpoch >= s.Lineage.HighestEpoch().Number
 	unsure := e.wasProcessPaused(s) || !returns && (e.isolated(s) || s.isRecent(e.Timeout, e.connectedSince))
 	favourite := int64(None)
 	switch {
@@ -72,8 +72,8 @@ func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
 	return voteOtherCandidate
 }
 
-// effectivePriority is ha.priority, or 0 where the node would not be a candidate now.
-func (e *Elector) effectivePriority(s LocalState) int {
+// priorityNow is ha.priority, or 0 where the node would not be a candidate now.
+func (e *Elector) priorityNow(s LocalState) int {
 	if s.Stopping || s.Site.Elsewhere || s.Lineage.Role.IsMaster() || e.diskFault() != "" || e.onlyCopyLost(s) {
 		return 0
 	}
@@ -98,7 +98,7 @@ type candidateRank struct {
 
 // candidates returns the nodes that would be candidates, this one included.
 func (e *Elector) candidates(s LocalState) []candidateRank {
-	all := []candidateRank{{e.rules.rankLog(s.Lineage.Epochs, s.End), e.NodeID, e.effectivePriority(s), s.ConfigSync.State}}
+	all := []candidateRank{{e.rules.rankLog(s.Lineage.Epochs, s.End), e.NodeID, e.priorityNow(s), s.ConfigSync.State}}
 	for i := range e.peers {
 		if c := &e.peers[i]; e.PeerResponds(s, i) {
 			all = append(all, candidateRank{e.rules.rankLog(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
@@ -198,7 +198,7 @@ type Candidacy struct {
 // DecideCandidacy decides whether a slave becomes a candidate now.
 func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 	since := e.masterServedAt(s, None)
-	if e.isCandidate || s.isRecent(e.Timeout, since) || s.Now.Before(e.noCandidacyBefore) || e.effectivePriority(s) == 0 {
+	if e.isCandidate || s.isRecent(e.Timeout, since) || s.Now.Before(e.noCandidacyBefore) || e.priorityNow(s) == 0 {
 		return Candidacy{}, false
 	}
 	since = latest(since, e.startedAt, e.groupLackedSlavesAt)
@@ -245,7 +245,7 @@ func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, boo
 	peers := e.RespondingPeers(s)
 	follows := s.Lineage.Epochs.Last().Key() == epoch && s.Lineage.Promised == epoch
 	return Candidacy{Epoch: epochs.Key{Number: e.highestEpoch(s) + 1}},
-		follows && !e.isCandidate && e.effectivePriority(s) > 0 && e.hasQuorum(s, peers)
+		follows && !e.isCandidate && e.priorityNow(s) > 0 && e.hasQuorum(s, peers)
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: after LeadCopy, which uses
@@ -258,7 +258,7 @@ func (w disabledRules) decideElected(s LeadFacts) LeadDecision {
 	}
 	best, from := w.rankLog(s.Lineage.Epochs, s.End), None
 	for i, h := range s.Peers {
-		if r := w.rankLog(h.Epochs, h.End); h.GrantedPromise && RanksBelow(best, r) {
+		if r := w.rankLog(h.Epochs, h.End); h.GavePromise && RanksBelow(best, r) {
 			best, from = r, i
 		}
 	}
@@ -306,7 +306,8 @@ func (e *Elector) OnWritable(s LocalState) {
 // OnOutranked records that a writable master is about to step down, as a peer knows of a newer epoch. That epoch's
 // candidate may be gone, so a master that could serve is the first to try again.
 func (e *Elector) OnOutranked(s LocalState) {
-	e.promisedTo, e.promisedAt, e.wasMaster, e.noCandidacyBefore = None, s.Now, e.isServingMaster(s), s.Now.Add(e.RoundTimeout())
+	e.promisedTo, e.promisedAt, e.wasMaster, e.noCandidacyBefore =
+		None, s.Now, e.isServingMaster(s), s.Now.Add(e.RoundTimeout())
 }
 
 // OnDemoted records that an operator has made the node a slave: the others get the time to be elected first.

@@ -85,7 +85,7 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 		s.NumNodes, s.RequiredSlaves, s.ProposedEpoch = tc.n, tc.required, keyOf(2, 2)
 		s.Lineage.GroupAcks = RequiredAcks{tc.required, tc.required, 0}
 		for _, kind := range tc.peers {
-			v.slave.GrantedPromise, v.slave.Complete = kind != 'r', kind != 'i'
+			v.slave.GavePromise, v.slave.Complete = kind != 'r', kind != 'i'
 			s.Peers = append(s.Peers, *v.slave)
 		}
 		if d := DecideElected(s); d.Action != tc.want || d.HasMajority != (tc.want == LeadNow) {
@@ -143,7 +143,7 @@ func TestVotes(t *testing.T) {
 		"other members":             {func() { r.Members = []int64{1, 2, 3} }, voteOtherMembers},
 		"after a start":             {starts, voteNotAwake},
 		"the last master is back":   {func() { starts(); r.WasMaster = true }, ""},
-		"an earlier master is back": {func() { starts(); r.WasMaster, r.HighestKnownEpoch = true, 0 }, voteNotAwake},
+		"an earlier master is back": {func() { starts(); r.WasMaster, r.HighestEpoch = true, 0 }, voteNotAwake},
 		"in a pause":                {func() { v.Now = v.Now.Add(5 * time.Second) }, voteNotAwake},
 		"after a pause":             {func() { v.Now = v.Now.Add(4 * time.Second); v.pass(8) }, voteNotAwake},
 		"isolated":                  {func() { v.slave = nil; v.pass(7) }, voteNotAwake},
@@ -155,7 +155,7 @@ func TestVotes(t *testing.T) {
 		"but a higher number":       {func() { v.e.OnCandidacy(v.LocalState); v.End--; v.Lineage.CandidateEpoch.Number = 4 }, voteOtherCandidate},
 	} {
 		v, r = newView(), PromiseRequest{
-			NodeID: 2, Epoch: keyOf(3, 3), IsElection: true, HighestKnownEpoch: 1, Members: []int64{0, 1, 2},
+			NodeID: 2, Epoch: keyOf(3, 3), IsElection: true, HighestEpoch: 1, Members: []int64{0, 1, 2},
 		}
 		v.master = nil
 		v.pass(9)
@@ -213,11 +213,11 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 		"the newest epoch":  {func(a, b *PeerState) { a.Epochs, a.End = epochs.History{entryOf(2, 5, 2)}, 5; b.End++ }, 0},
 		"which it reached":  {func(a, _ *PeerState) { a.Epochs, a.End = epochs.History{entryOf(2, 5, 2)}, 4 }, None},
 		"an incomplete one": {func(a, _ *PeerState) { a.End++; a.Complete = false }, 0},
-		"without a promise": {func(a, _ *PeerState) { a.End++; a.GrantedPromise = false }, None},
+		"without a promise": {func(a, _ *PeerState) { a.End++; a.GavePromise = false }, None},
 	} {
 		v := newView()
 		s := v.e.LeadFacts(v.LocalState)
-		v.slave.GrantedPromise = true
+		v.slave.GavePromise = true
 		s.ProposedEpoch, s.Peers = keyOf(3, 3), []PeerState{*v.slave, *v.slave}
 		tc.change(&s.Peers[0], &s.Peers[1])
 		want := LeadDecision{Action: LeadCopy, CopyFromPeer: tc.from}

@@ -284,8 +284,8 @@ func (e *Elector) RespondingPeers(s LocalState) []PeerState {
 	return states
 }
 
-// MasterToFollow returns the peer to follow and its last answer: the writable master of the newest epoch, also one that cannot
-// serve, as it may lack only slaves. It is None when no such peer was seen within Timeout, or it is dead.
+// MasterToFollow returns the peer to follow and its last answer: the writable master of the newest epoch, also one that
+// cannot serve, as it may lack only slaves. It is None when no such peer was seen within Timeout, or it is dead.
 func (e *Elector) MasterToFollow(s LocalState) (peer int, h PeerState) {
 	peer = None
 	for i := range e.peers {
@@ -331,8 +331,8 @@ func (e *Elector) isServingMaster(s LocalState) bool {
 	return s.Writable && e.CannotServeReason(s) == ""
 }
 
-// masterServedAt returns when a master other than node except was last known to serve an epoch that this node may follow.
-// A dead master does not count.
+// masterServedAt returns when a master other than node except was last known to serve an epoch that this node may
+// follow. A dead master does not count.
 func (e *Elector) masterServedAt(s LocalState, except int64) time.Time {
 	return e.masterServedAtAmong(s, func(peer int) bool { return e.peers[peer].NodeID != except && !e.isDead(s, peer) })
 }
@@ -351,7 +351,7 @@ func (e *Elector) masterServedAtAmong(s LocalState, counts func(peer int) bool) 
 
 // WithElectionFields adds to r what peers need for their votes.
 func (e *Elector) WithElectionFields(s LocalState, r PromiseRequest) PromiseRequest {
-	r.HighestKnownEpoch, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
+	r.HighestEpoch, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
 	r.WasMaster, r.WritableMaster, r.Stopping = e.wasMaster, s.Writable, s.Stopping
 	return r
 }
@@ -368,7 +368,7 @@ func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
 		HasFailover: true, Members: e.members(s), MembersAgreed: e.MembersAgreed(s),
 		GrantsVote:    e.voteRefusal(s, r) == "",
-		FollowsCaller: s.UpstreamID == r.NodeID, CannotServeReason: e.CannotServeReason(s), Priority: e.effectivePriority(s),
+		FollowsCaller: s.UpstreamID == r.NodeID, CannotServeReason: e.CannotServeReason(s), Priority: e.priorityNow(s),
 		CandidateEpoch: e.candidateEpoch(s), TakeoverObstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
 		TablesBehind: s.ConfigSync.TablesBehind, ConfirmsAlone: e.IsSolo(s), SlowestSave: e.slowestSaveDuration(s),
 	}

@@ -141,7 +141,6 @@ func refuse(reason, format string, args ...any) FollowAnswer {
 	return FollowAnswer{Action: ActionRefuse, Reason: reason, Remedy: fmt.Sprintf(format, args...)}
 }
 
-// checkFollowRequest refuses a slave that cannot follow this node.
 func checkFollowRequest(u UpstreamState, r FollowRequest) (FollowAnswer, bool) {
 	switch {
 	case r.Cluster != u.Cluster || r.BrokerName != u.BrokerName:
@@ -195,7 +194,6 @@ func (w disabledRules) isConflictOutvoted(elected bool, list, theirs epochs.Hist
 	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
 
-// decideResumeOffset finds the offset from which the slave can go on.
 func (w disabledRules) decideResumeOffset(u UpstreamState, r FollowRequest) FollowAnswer {
 	a := FollowAnswer{
 		Epochs: u.Lineage.Epochs, FileSize: u.FileSize, FrameSize: min(u.MaxFrame, r.MaxFrame), End: u.End, FirstOffset: u.First,
@@ -207,15 +205,15 @@ func (w disabledRules) decideResumeOffset(u UpstreamState, r FollowRequest) Foll
 		a.Action, a.Offset = ActionCompare, m.at
 		return a
 	}
-	if w.isSlaveMerelyAhead(m, u.Lineage.Epochs, u.End, r.Epochs, r.End) && !u.Lineage.Role.IsMaster() && w.enabled(ruleChainAhead) {
+	if w.slaveIsAhead(m, u.Lineage.Epochs, u.End, r.Epochs, r.End) && !u.Lineage.Role.IsMaster() && w.enabled(ruleChainAhead) {
 		return refuse(ReasonAhead, "the slave ends at %d, this node, a slave itself, at %d: wait, or let it follow the master", r.End, u.End)
 	}
 	a.Action, a.Offset = m.slaveAction(u.First, r.First, r.End)
 	return a
 }
 
-// isSlaveMerelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
-func (w disabledRules) isSlaveMerelyAhead(m divergence, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
+// slaveIsAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
+func (w disabledRules) slaveIsAhead(m divergence, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
 	return m.at < end && m.at == upEnd && !RanksBelow(w.rankLog(own, end), w.rankLog(up, upEnd))
 }
 

@@ -21,7 +21,7 @@ const RemedyEpochConflict = "promote the node whose log is to be kept, with --fo
 // LeadFacts is all that decides whether a node may be master.
 type LeadFacts struct {
 	Lineage Lineage
-	// End and First are the bounds of the log, and NewFileSize is the length of its files, in bytes.
+	// End and First are the bounds of the log, and FileSize is the length of its files, in bytes.
 	End, First, FileSize int64
 	// SyncMaster is true for a sync master. NumNodes counts all nodes, RequiredSlaves those that confirm a put.
 	SyncMaster               bool
@@ -121,7 +121,6 @@ func (w disabledRules) decideLead(s LeadFacts) LeadDecision {
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
 }
 
-// leadNowDecision is the decision to begin the epoch that the peers were asked for.
 func (s LeadFacts) leadNowDecision(elected bool) LeadDecision {
 	return LeadDecision{
 		Action: LeadNow, Epoch: s.ProposedEpoch, GroupAcks: s.newRequiredAcks(), HasMajority: elected,
@@ -146,7 +145,7 @@ func (w disabledRules) promotionOvertaken(s LeadFacts) (LeadDecision, bool) {
 func (s LeadFacts) countParticipants() int {
 	nodes := 1
 	for _, h := range s.Peers {
-		if s.ProposedEpoch.Number == 0 || h.GrantedPromise {
+		if s.ProposedEpoch.Number == 0 || h.GavePromise {
 			nodes++
 		}
 	}
@@ -157,7 +156,8 @@ func (s LeadFacts) countParticipants() int {
 // knows of a master that was promoted meanwhile.
 func (w disabledRules) canResumeEpoch(s LeadFacts) bool {
 	l := s.Lineage
-	unchanged := s.CleanStop && l.WasWritable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
+	unchanged := s.CleanStop && l.WasWritable && l.Complete() && len(l.Epochs) > 0 &&
+		l.Promised == l.Epochs.Last().Key()
 	replaced := Outranked(l, s.Peers) || HasEpochConflict(l, s.Peers)
 	return unchanged && !replaced && !s.IsPromotion && !s.HasFailover && w.acksAllowResume(s)
 }
@@ -286,7 +286,7 @@ func waitForLostLog(s LeadFacts) (LeadDecision, bool) {
 func (w disabledRules) waitForCompleteNodes(s LeadFacts) (LeadDecision, bool) {
 	peers, complete, remember := 0, 0, 0
 	for _, h := range s.Peers {
-		if s.ProposedEpoch.Number > 0 && !h.GrantedPromise {
+		if s.ProposedEpoch.Number > 0 && !h.GavePromise {
 			continue
 		}
 		peers++

@@ -14,7 +14,7 @@ func startingMaster(peers ...PeerState) LeadFacts {
 
 func TestAPromotionByMostNodesIsElected(t *testing.T) {
 	for n, want := range map[int]bool{2: true, 3: true, 4: false, 5: false} {
-		s := startingMaster(PeerState{GrantedPromise: true}, PeerState{})
+		s := startingMaster(PeerState{GavePromise: true}, PeerState{})
 		s.NumNodes, s.IsPromotion, s.Force, s.ProposedEpoch = n, true, true, keyOf(2, 2)
 		if d := DecideLead(s); d.Action != LeadNow || d.HasMajority != want {
 			t.Errorf("two of %d nodes: %+v", n, d)
@@ -43,7 +43,7 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 		"other members":    {Ballot{HasFailover: true, MembersAgreed: true, Members: []int64{0, 1, 3}}, ReasonNotAgreed},
 		"no failover":      {Ballot{}, ReasonNotAgreed},
 	} {
-		s := startingMaster(PeerState{GrantedPromise: true, Complete: true, Ballot: tc.ballot})
+		s := startingMaster(PeerState{GavePromise: true, Complete: true, Ballot: tc.ballot})
 		s.HasFailover, s.MembersAgreed, s.Lineage.Membership.Members, s.ProposedEpoch = true, true, members, keyOf(2, 2)
 		if d := DecideElected(s); d.Reason != tc.reason {
 			t.Errorf("%s: %+v", name, d)
@@ -95,7 +95,7 @@ func TestResumes(t *testing.T) {
 }
 
 func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
-	unclean := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, GrantedPromise: true}
+	unclean := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, GavePromise: true}
 	for name, tc := range map[string]struct {
 		change func(*LeadFacts)
 		leads  bool
@@ -103,8 +103,8 @@ func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
 		"one is down, one has lost power": {func(*LeadFacts) {}, true},
 		"three of five are down":          {func(s *LeadFacts) { s.NumNodes, s.Peers[0].Complete = 5, true }, true},
 		"both slaves are down":            {func(s *LeadFacts) { s.Peers = nil }, false},
-		"the slave has lost its folder":   {func(s *LeadFacts) { s.Peers[0] = PeerState{GrantedPromise: true} }, false},
-		"the slave does not promise":      {func(s *LeadFacts) { s.Peers[0].GrantedPromise = false }, false},
+		"the slave has lost its folder":   {func(s *LeadFacts) { s.Peers[0] = PeerState{GavePromise: true} }, false},
+		"the slave does not promise":      {func(s *LeadFacts) { s.Peers[0].GavePromise = false }, false},
 		"a crash":                         {func(s *LeadFacts) { s.CleanStop = false }, false},
 	} {
 		s := startingMaster(unclean)

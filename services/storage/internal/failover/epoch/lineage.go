@@ -43,7 +43,7 @@ type Lineage struct {
 	Promised epochs.Key
 	// CandidateEpoch is the epoch that the node has asked others to promise and has not begun yet.
 	CandidateEpoch epochs.Key
-	// LacksHistory and Unclean say why the node may lack something that it once confirmed. Empty says that it has no history yet
+	// LacksHistory and Unclean say why the node may lack what it once confirmed. The first says that it is new,
 	// or has lost its lineage. Unclean says that its machine went down under an async flush, or it has emptied its log.
 	// Both end when it has caught up with a master that accepts writes.
 	LacksHistory, Unclean bool
@@ -58,11 +58,11 @@ type Lineage struct {
 	DurableEnd int64
 	// GroupAcks is what the node knows of the values of ha.required that the group uses.
 	GroupAcks RequiredAcks
-	// EpochHasMajority says that a majority has promised the last epoch, so no other epoch of its number can confirm a put.
+	// EpochHasMajority says that a majority has promised the last epoch, so no other of its number can confirm a put.
 	EpochHasMajority bool
 	// Membership is zero unless the members of a group with ha.failover are agreed.
 	Membership Membership
-	// Cluster, BrokerName and NewFileSize describe the store when this was saved, and are zero if unknown. Package statefile
+	// Cluster, BrokerName and FileSize describe the store when this was saved, and are zero if unknown. Package statefile
 	// uses the names to refuse the start of another broker.
 	Cluster, BrokerName string
 	FileSize            int64

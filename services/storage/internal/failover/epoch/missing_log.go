@@ -20,13 +20,15 @@ func (h PeerState) rank() Rank { return disabledRules(0).rankLog(h.Epochs, h.End
 
 // asPeerState describes this node, whose log ends at end, with the fields that show a missing log.
 func (l Lineage) asPeerState(end int64) PeerState {
-	return PeerState{Epochs: l.Epochs, End: end, DurableEnd: l.DurableEnd, Complete: l.Complete(), LacksHistory: l.LacksHistory}
+	return PeerState{
+		Epochs: l.Epochs, End: end, DurableEnd: l.DurableEnd, Complete: l.Complete(), LacksHistory: l.LacksHistory,
+	}
 }
 
 // nodeStates returns the states of this node and of its peers, this node's first.
 func (s LeadFacts) nodeStates() []PeerState {
 	own := s.Lineage.asPeerState(s.End)
-	own.NodeID, own.GrantedPromise = s.NodeID, true
+	own.NodeID, own.GavePromise = s.NodeID, true
 	return append([]PeerState{own}, s.Peers...)
 }
 
@@ -39,7 +41,7 @@ func (r WitnessRecord) showsNodeUpToDate(h PeerState) bool {
 // nodes together also elect a master where that is not sure, as after a loss of power everywhere.
 func (s LeadFacts) hasAllConfirmed() bool {
 	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool {
-		return s.ProposedEpoch.Number > 0 && !h.GrantedPromise
+		return s.ProposedEpoch.Number > 0 && !h.GavePromise
 	})
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.groupAcks(); {

@@ -12,10 +12,10 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 		change func(s *LeadFacts)
 		want   LeadAction
 	}{
-		"its slave has all":        {func(*LeadFacts) {}, LeadCopy},
-		"its slave is behind":      {func(s *LeadFacts) { s.Peers[0].End = 99 }, LeadWait},
-		"and has lost its log too": {func(s *LeadFacts) { s.Peers[0] = PeerState{NodeID: 1, LacksHistory: true} }, LeadWait},
-		"it is forced":             {func(s *LeadFacts) { s.Peers[0].End, s.IsPromotion, s.Force = 99, true, true }, LeadAsk},
+		"its slave has all":   {func(*LeadFacts) {}, LeadCopy},
+		"its slave is behind": {func(s *LeadFacts) { s.Peers[0].End = 99 }, LeadWait},
+		"and lost its log":    {func(s *LeadFacts) { s.Peers[0] = PeerState{NodeID: 1, LacksHistory: true} }, LeadWait},
+		"it is forced":        {func(s *LeadFacts) { s.Peers[0].End, s.IsPromotion, s.Force = 99, true, true }, LeadAsk},
 		"its last epoch is empty": {
 			func(s *LeadFacts) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 100, 2)} }, LeadCopy,
 		},

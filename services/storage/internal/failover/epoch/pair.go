@@ -132,7 +132,7 @@ func (e *Elector) WitnessHasNewerEpoch(s LocalState) bool {
 type PairStatus struct {
 	// WitnessFault is "" while the witness responds and has the pair's record.
 	WitnessFault, Remedy string
-	// The nodes in InSyncSlaves have every confirmed message. With ConfirmsAlone, this master does not wait for its slave.
+	// The nodes in InSyncNodeIDs have every confirmed message. With ConfirmsAlone, this master awaits no slave.
 	InSyncNodeIDs []int64
 	ConfirmsAlone bool
 	// WitnessMachine identifies the machine of the witness.

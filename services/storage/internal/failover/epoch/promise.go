@@ -35,8 +35,8 @@ type PromiseRequest struct {
 
 	// IsElection says that the caller is a candidate in an automatic election, and needs the peer's vote.
 	IsElection bool
-	// HighestKnownEpoch is the newest epoch that the caller has in its log or has promised.
-	HighestKnownEpoch int64
+	// HighestEpoch is the newest epoch that the caller has in its log or has promised.
+	HighestEpoch int64
 	// WasMaster says that the caller was the last master and knows of no newer one, WritableMaster that it still is.
 	WasMaster, WritableMaster bool
 	// Members are the node ids of the caller's ha.peers, or nil if it does not know all.
@@ -55,8 +55,8 @@ type PeerState struct {
 	Complete   bool
 	// DurableEnd is the peer's Lineage.DurableEnd, or 0 in release 4.
 	DurableEnd int64
-	// GrantedPromise says that the peer has saved the promise for which this call has asked.
-	GrantedPromise bool
+	// GavePromise says that the peer has saved the promise for which this call has asked.
+	GavePromise    bool
 	WritableMaster bool
 	HAAddress      string
 	FileSize       int64
@@ -71,7 +71,7 @@ type PeerState struct {
 	ClockMillis                 int64
 	// Ballot is zero unless the peer has ha.failover.
 	Ballot Ballot
-	// CallerUnlisted says that the caller's Claim concerns the peer, whose ha.peers lack the caller.
+	// CallerUnlisted says that the caller's MasterClaim concerns the peer, whose ha.peers lack the caller.
 	CallerUnlisted bool
 	// UnlistedMasterAddr is the address of an unlisted master that confirms puts and has called the peer lately, or "".
 	UnlistedMasterAddr string

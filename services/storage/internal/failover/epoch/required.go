@@ -94,7 +94,7 @@ func (w disabledRules) waitForLoweredAcksQuorum(s LeadFacts) (LeadDecision, bool
 	informed, old := 1, ""
 	for _, h := range s.Peers {
 		switch {
-		case s.ProposedEpoch.Number > 0 && !h.GrantedPromise:
+		case s.ProposedEpoch.Number > 0 && !h.GavePromise:
 		case h.GroupAcks.known() || !h.Complete:
 			informed++
 		default:

@@ -64,7 +64,7 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 
 // TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, no other node counts.
 func TestWhatANewMasterGoesBy(t *testing.T) {
-	peer := PeerState{NodeID: 1, Complete: true, GrantedPromise: true, GroupAcks: RequiredAcks{2, 4, 0}}
+	peer := PeerState{NodeID: 1, Complete: true, GavePromise: true, GroupAcks: RequiredAcks{2, 4, 0}}
 	for _, tc := range []struct {
 		s    LeadFacts
 		want RequiredAcks
@@ -74,7 +74,7 @@ func TestWhatANewMasterGoesBy(t *testing.T) {
 		{LeadFacts{NumNodes: 3, RequiredSlaves: 3, Force: true}, RequiredAcks{2, 3, 0}},
 	} {
 		tc.s.ProposedEpoch, tc.s.SyncMaster = keyOf(2, 2), true
-		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, GrantedPromise: true}}
+		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, GavePromise: true}}
 		tc.s.Peers[1].GroupAcks = RequiredAcks{4, 4, 0}
 		d := DecideLead(tc.s)
 		if l := AfterEpochStart(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.GroupAcks != tc.want {
@@ -107,7 +107,8 @@ func TestWatched(t *testing.T) {
 		peers := []PeerState{
 			{NodeID: 1, Epochs: l.Epochs, Promised: last, GroupAcks: tc.a}, {NodeID: 2, Epochs: l.Epochs, Promised: last, GroupAcks: tc.b},
 		}
-		if got := AfterPeerPoll(l, tc.required, 3, peers, tc.everywhere); got.GroupAcks != tc.want || !got.EpochHasMajority {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, tc.everywhere); got.GroupAcks != tc.want ||
+			!got.EpochHasMajority {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 		peers[1].Promised = keyOf(4, 4)

@@ -313,7 +313,7 @@ func (s *simState) round(m int, st LeadFacts, p epochs.Key, mask, half int) (Lea
 			s.dropSlaves(j)
 		}
 		h := s.ownState(j)
-		h.GrantedPromise = d.Accepted
+		h.GavePromise = d.Accepted
 		if s.related(m, j) {
 			s.polled = append(s.polled, h)
 		}
@@ -536,8 +536,8 @@ func (s *simState) inSync(m int) int {
 func (s *simState) progress(m int) MasterProgress {
 	n := &s.n[m]
 	p := MasterProgress{
-		Written: n.end, Flushed: n.synced, InSyncSlaves: s.inSync(m), RequiredSlaves: n.required, EpochStart: s.ownStart(m),
-		Acked:      s.confirmed(m, n.required),
+		Written: n.end, Flushed: n.synced, InSyncSlaves: s.inSync(m), RequiredSlaves: n.required,
+		EpochStart: s.ownStart(m), Acked: s.confirmed(m, n.required),
 		SyncMaster: true, SyncFlush: n.sync, NeedsReplicas: s.c.refuse,
 	}
 	return p

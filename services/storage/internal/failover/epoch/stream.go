@@ -17,8 +17,8 @@ type streamProgress struct {
 	confirmedAt time.Time
 }
 
-// observeReplication records the progress since the last tick. It dates the progress at that tick, so that a silence is not
-// noticed later than by heartbeats.
+// observeReplication records the progress since the last tick. It dates the progress at that tick, so that a silence is
+// not noticed later than by heartbeats.
 func (e *Elector) observeReplication(s LocalState) {
 	hasGrown := s.ReadableEnd > e.streamProgress.readableEnd
 	if e.streamProgress.readableEnd = s.ReadableEnd; !hasGrown {

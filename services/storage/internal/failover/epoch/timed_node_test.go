@@ -214,9 +214,9 @@ func (n *timedNode) request() PromiseRequest {
 func (n *timedNode) answer(r PromiseRequest) PeerState {
 	accepted := r.Epoch.Number > 0 && n.promise(r)
 	h := PeerState{
-		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), GrantedPromise: accepted,
-		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, LacksHistory: n.lin.LacksHistory, RequiredSlaves: n.required,
-		GroupAcks: n.lin.GroupAcks, DurableEnd: n.lin.DurableEnd,
+		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), GavePromise: accepted,
+		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, LacksHistory: n.lin.LacksHistory,
+		RequiredSlaves: n.required, GroupAcks: n.lin.GroupAcks, DurableEnd: n.lin.DurableEnd,
 	}
 	if n.failover {
 		n.e.ObservePeerHeartbeat(n.self(), r)

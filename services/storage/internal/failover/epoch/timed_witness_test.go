@@ -157,7 +157,7 @@ func (w *world) carryConsult(c *consult) bool {
 // askWitness has a candidate ask the witness where the peer has not promised.
 func (n *timedNode) askWitness() bool {
 	r, would := n.e.WitnessElectRequest(n.self(), n.lin.CandidateEpoch)
-	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.GrantedPromise }) {
+	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.GavePromise }) {
 		return false
 	}
 	n.send(r)

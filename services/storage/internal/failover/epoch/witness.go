@@ -16,7 +16,7 @@ type WitnessRecord struct {
 	// Epoch and Seq order the requests. Seq counts the requests of one master.
 	Epoch epochs.Key
 	Seq   int64
-	// InSyncSlaves are the ascending ids of the nodes that have received every confirmed message. A new record has none.
+	// InSync are the ascending ids of the nodes that have received every confirmed message. A new record has none.
 	InSync []int64
 	// SharedEnd is an offset up to which both nodes have had the log, or 0 if none is known.
 	SharedEnd int64

@@ -11,7 +11,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// actorEnvelope is an input on its way to the actor.
 type actorEnvelope struct {
 	input actorMessage
 	done  chan error
@@ -118,7 +117,7 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 		if m.lineage.Promised != in.expectedPromise || !m.lineage.Role.IsMaster() {
 			return errCandidacy
 		}
-		next.CandidateEpoch = in.epochKey // a restart recognises the promises made to it
+		next.CandidateEpoch = in.epoch // a restart recognises the promises made to it
 		return m.saveLineage(next)
 	case leadershipWon:
 		return m.becomeWritable(in)
@@ -162,7 +161,6 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 	return nil
 }
 
-// startTask starts the task of the current role.
 func (m *Manager) startTask(ctx context.Context) {
 	m.setUpstreamPath(nil)
 	el, master, begun := m.election, m.knownMaster.addr, m.writableFromOffset

@@ -20,7 +20,7 @@ func TestAnEnormousEpochIsNotPromised(t *testing.T) {
 		c := opened(t, 3)
 		for _, e := range []int64{math.MaxInt64, 1 << 62, 2 + epoch.MaxEpochJump} {
 			for _, n := range c.nodes {
-				if h, err := n.m.OnPromise(t.Context(), strange(e)); !errors.Is(err, mastership.ErrEpochTooFar) || h.GrantedPromise {
+				if h, err := n.m.OnPromise(t.Context(), strange(e)); !errors.Is(err, mastership.ErrEpochTooFar) || h.GavePromise {
 					t.Errorf("node %d, epoch %d: %+v %v", n.o.NodeID, e, h, err)
 				}
 			}
@@ -43,7 +43,7 @@ func TestAPromotionAfterTheHighestEpoch(t *testing.T) {
 		c := opened(t, 5)
 		at := c.nodes[1].m.State().Lineage.HighestEpoch().Number
 		for i := range int64(3) {
-			if h, err := c.nodes[1].m.OnPromise(t.Context(), strange(at+(i+1)*epoch.MaxEpochJump)); err != nil || !h.GrantedPromise {
+			if h, err := c.nodes[1].m.OnPromise(t.Context(), strange(at+(i+1)*epoch.MaxEpochJump)); err != nil || !h.GavePromise {
 				t.Fatalf("%+v %v", h, err)
 			}
 		}

@@ -18,8 +18,8 @@ const (
 	maxProgressGap = time.Second
 )
 
-// sendProgressToSlave sends Readable, the end of the log and the required acks to a slave as they change, until ctx ends. If
-// this node ends the link, it sends the reason. last is the first answer. Only this goroutine calls send.
+// sendProgressToSlave sends Readable, the end of the log and the required acks to a slave as they change, until ctx
+// ends. If this node ends the link, it sends the reason. last is the first answer. Only this goroutine calls send.
 func sendProgressToSlave(ctx context.Context, log Log, required func() epoch.RequiredAcks, last epoch.FollowAnswer, send func(epoch.FollowAnswer) error) error {
 	gap := time.NewTimer(0)
 	defer gap.Stop()
@@ -64,9 +64,9 @@ func sendRevocation(ctx context.Context, log Log, send func(epoch.FollowAnswer) 
 	})
 }
 
-// trackUpstreamReadable raises a slave's Readable to its upstream's Readable, as far as the local log reaches. It returns when
+// mirrorReadable raises a slave's Readable to its upstream's Readable, as far as the local log reaches. It returns when
 // ctx ends, or when learned is at its maximum, which means "all".
-func trackUpstreamReadable(ctx context.Context, log Log, learned *watermark.Mark) {
+func mirrorReadable(ctx context.Context, log Log, learned *watermark.Mark) {
 	written := log.Written()
 	for {
 		l, w := learned.Load(), written.Load()

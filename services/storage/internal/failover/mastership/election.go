@@ -86,7 +86,6 @@ func (m *Manager) tick() {
 	}
 }
 
-// saveAgreedMembers saves a change of the agreed members.
 func (m *Manager) saveAgreedMembers() {
 	next, changed, everywhere := m.lineage, false, m.writable && m.allPeersCaughtUp()
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {

@@ -22,7 +22,7 @@ type follower struct {
 	unlisted          bool               // The slave is not in ha.peers.
 	disconnected      <-chan struct{}    // closed with the raw connection
 	revokeLink        func(reason error) // ends the control stream
-	cloneIdentity     clonecheck.Caller
+	caller            clonecheck.Caller
 	cloneVerdict      clonecheck.Verdict // the result of the clone check when the link began
 	processID         uint64
 	replacedProcesses []uint64 // the earlier processes of this slave whose links were taken over
@@ -36,24 +36,24 @@ func (f *follower) confirmsPuts() bool { return !f.unlisted && f.cloneVerdict !=
 // shows that both are running.
 func (m *Manager) duplicateRemedy(old, next *follower) string {
 	switch {
-	case next.cloneVerdict == clonecheck.Listed && next.cloneIdentity.Address == old.cloneIdentity.Address:
-	case next.cloneVerdict == clonecheck.Listed && !next.cloneIdentity.AddressUnlisted:
+	case next.cloneVerdict == clonecheck.Listed && next.caller.Address == old.caller.Address:
+	case next.cloneVerdict == clonecheck.Listed && !next.caller.AddressUnlisted:
 	case old.address != next.address:
 		return "another node with this brokerId follows already from " + old.address +
 			": give each node its own, or wait until that link has ended"
-	case next.cloneVerdict == clonecheck.Absent && m.cloneChecker.CheckWithoutProbe(old.cloneIdentity) == clonecheck.Listed:
-		return next.cloneVerdict.Refusal(next.cloneIdentity).Remedy
+	case next.cloneVerdict == clonecheck.Absent && m.cloneChecker.CheckWithoutProbe(old.caller) == clonecheck.Listed:
+		return next.cloneVerdict.Refusal(next.caller).Remedy
 	case next.processID != 0 && slices.Contains(old.replacedProcesses, next.processID):
 		return fmt.Sprintf("two processes follow as brokerId %d at %s, from %s and from %s: one is a copy of the other. "+
 			"Stop it, or give it an empty folder, a brokerId and addresses of its own",
-			next.id, next.address, old.cloneIdentity.SourceIP, next.cloneIdentity.SourceIP)
+			next.id, next.address, old.caller.SourceIP, next.caller.SourceIP)
 	}
 	return ""
 }
 
 // refuseDuplicate refuses a link, and shows that in Status for as long as the process asks again.
 func (m *Manager) refuseDuplicate(f *follower, remedy string) epoch.FollowAnswer {
-	m.cloneChecker.RecordRefusal(f.cloneIdentity, remedy)
+	m.cloneChecker.RecordRefusal(f.caller, remedy)
 	return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: epoch.ReasonSameNode, Remedy: remedy}
 }
 
@@ -67,7 +67,6 @@ func (m *Manager) downstreamIDs() []int64 {
 	return slices.Compact(ids)
 }
 
-// followersByID returns the slaves that have a link, in the order of their node ids.
 func (m *Manager) followersByID() []*follower {
 	return slices.SortedFunc(maps.Values(m.followers), func(a, b *follower) int { return cmp.Compare(a.id, b.id) })
 }
@@ -84,7 +83,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		id: r.NodeID, address: r.Address, downstreamIDs: r.DownstreamIDs, revokeLink: cancel, processID: r.ProcessID,
 		unlisted: m.sites.isConfiguredRemote(r.Address) || !m.peers.IsMember(ctx, r.Address, r.NodeID),
 	}
-	f.cloneIdentity, f.cloneVerdict = m.identifyFollower(ctx, r)
+	f.caller, f.cloneVerdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
 	if err := m.callActor(ctx, call); err != nil {
 		return err
@@ -129,7 +128,7 @@ func (m *Manager) admitFollower(
 	r epoch.FollowRequest, tail epoch.TailComparison, f *follower,
 ) (epoch.FollowAnswer, error) {
 	if f.cloneVerdict == clonecheck.Duplicate {
-		return m.refuseDuplicate(f, f.cloneVerdict.Refusal(f.cloneIdentity).Remedy), nil
+		return m.refuseDuplicate(f, f.cloneVerdict.Refusal(f.caller).Remedy), nil
 	}
 	a, down := epoch.DecideFollow(epoch.UpstreamState{
 		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
@@ -160,8 +159,8 @@ func (m *Manager) admitFollower(
 	return m.grantLink(r, a, f), nil
 }
 
-// slaveNeedsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own.
-// It may be the last node that knows of that epoch, and no candidate asks it, so the group would reuse the number.
+// slaveNeedsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its
+// own. It may be the last node that knows of that epoch, and no candidate asks it, so the group would reuse the number.
 func (m *Manager) slaveNeedsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
 	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
 	sameLog := r.Epochs.First() == m.lineage.Epochs.First() // An emptied or restored group must not overrule its standby.
@@ -199,8 +198,8 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 	a.LinkToken, f.disconnected = token, gone
 	m.followers[r.NodeID] = f
 	m.markPeersReached(r.Address)
-	m.cloneChecker.RecordAdmission(f.cloneIdentity)
-	m.reportUnreachableSlave(f.id, f.cloneVerdict.Refusal(f.cloneIdentity))
+	m.cloneChecker.RecordAdmission(f.caller)
+	m.reportUnreachableSlave(f.id, f.cloneVerdict.Refusal(f.caller))
 	return a
 }
 

@@ -89,9 +89,9 @@ func (m *Manager) heartbeatUntil(ctx context.Context, settled func(*epoch.Electo
 	}
 }
 
-// awaitGroupCoordinator delays the planned end of a young epoch, while puts go on. After an epoch without a coordinator,
-// the next one has to assume a crash and lost messages, so consumers would go back and wait for their locks. Half of
-// the caller's time is left for the handover.
+// awaitGroupCoordinator delays the planned end of a young epoch, while puts go on. After an epoch without a
+// coordinator, the next one has to assume a crash and lost messages, so consumers would go back and wait for their
+// locks. Half of the caller's time is left for the handover.
 func (m *Manager) awaitGroupCoordinator(ctx context.Context) {
 	st := m.State()
 	wait := coordinatorWait - time.Since(st.writableSince)

@@ -126,7 +126,6 @@ func (m *Manager) heartbeatNow() {
 	}
 }
 
-// runPeerHeartbeats sends the heartbeats to one peer.
 func (m *Manager) runPeerHeartbeats(ctx context.Context, peer int) {
 	addr := m.opts.Peers[peer]
 	var failure loglevel.FailureTracker
@@ -173,7 +172,7 @@ func (m *Manager) peerAbsenceGrace(peer int) time.Duration {
 // finds and follows that master without delay.
 func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
-		if _, h := e.MasterToFollow(s); r.WritableMaster && !s.Writable && r.HighestKnownEpoch > h.HighestEpoch().Number {
+		if _, h := e.MasterToFollow(s); r.WritableMaster && !s.Writable && r.HighestEpoch > h.HighestEpoch().Number {
 			m.heartbeatNow()
 		}
 		e.ObservePeerHeartbeat(s, r)

@@ -143,7 +143,7 @@ func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (
 // watchFollowerIdentity ends a slave's link when the result of its clone check changes. The slave then reconnects.
 func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	for pause := (backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
-		verdict := m.cloneChecker.Check(ctx, f.cloneIdentity, m.peers.cloneProbeTimeout())
+		verdict := m.cloneChecker.Check(ctx, f.caller, m.peers.cloneProbeTimeout())
 		if verdict == clonecheck.Duplicate || (verdict == clonecheck.Absent) != (f.cloneVerdict == clonecheck.Absent) {
 			f.revokeLink(ErrReplaced)
 			return

@@ -65,8 +65,8 @@ type (
 type (
 	// leadFactsQuery asks what a start or a promotion is decided on.
 	leadFactsQuery struct{ state epoch.LeadFacts }
-	// candidacy says that the task will ask the peers to promise epochKey. The node had promised expectedPromise.
-	candidacy struct{ expectedPromise, epochKey epochs.Key }
+	// candidacy says that the task will ask the peers to promise epoch. The node had promised expectedPromise.
+	candidacy struct{ expectedPromise, epoch epochs.Key }
 	// leadershipWon asks the actor to begin or resume the epoch of decision. The log is durable up to end.
 	leadershipWon struct {
 		decision  epoch.LeadDecision

@@ -52,7 +52,7 @@ type SlaveLinks interface {
 	// Acked returns the watermark of what k slaves have confirmed in this epoch.
 	Acked(k int) *watermark.Mark
 	InSync() int
-	// InSyncChanged counts the changes of InSyncNodeIDs.
+	// InSyncChanged counts the changes of InSync.
 	InSyncChanged() *watermark.Mark
 }
 

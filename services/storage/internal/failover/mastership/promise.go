@@ -128,7 +128,7 @@ func (m *Manager) decideAndPromise(r epoch.PromiseRequest, peers []epoch.PeerSta
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.OnPromised(s, r.NodeID) })
 	}
 	h = m.ownPeerState(r)
-	h.GrantedPromise = d.Accepted
+	h.GavePromise = d.Accepted
 	return h, nil
 }
 
@@ -162,8 +162,9 @@ func (m *Manager) ownPeerState(r epoch.PromiseRequest) epoch.PeerState {
 	h := epoch.PeerState{
 		NodeID: m.opts.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.opts.HAAddress, FileSize: m.log.FileSize(),
-		LacksHistory: l.LacksHistory, RequiredSlaves: m.opts.RequiredSlaves, GroupAcks: l.GroupAcks, DurableEnd: l.DurableEnd,
-		ProcessID: m.processID, WitnessProcessID: m.witnessCloneCheck.answeringProcessID(), ClockMillis: s.Now.UnixMilli(),
+		LacksHistory: l.LacksHistory, RequiredSlaves: m.opts.RequiredSlaves, GroupAcks: l.GroupAcks,
+		DurableEnd: l.DurableEnd,
+		ProcessID:  m.processID, WitnessProcessID: m.witnessCloneCheck.answeringProcessID(), ClockMillis: s.Now.UnixMilli(),
 	}
 	if h.ListsNoPeers = m.peers.GroupSize() == 1; m.sites.agreesOnSites(r.Site) {
 		h.Site = m.sites.siteReportFor(r.Site.Address)

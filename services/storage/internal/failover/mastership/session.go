@@ -310,7 +310,7 @@ func (m *Manager) receiveStream(
 		})
 	}
 	return m.pullStreamWithTasks(ctx, args,
-		func(ctx context.Context) { trackUpstreamReadable(ctx, m.log, learned) },
+		func(ctx context.Context) { mirrorReadable(ctx, m.log, learned) },
 		func(ctx context.Context) { m.markCompleteWhenCaughtUp(ctx, p.NextLineage, p.CatchUpEnd) },
 		m.watchLinkStall, traceCatchUp)
 }

@@ -288,7 +288,8 @@ func (c *SiteController) remoteMaster() (found knownMaster) {
 	for _, r := range c.remotes {
 		h := r.state
 		// A master with another log refuses the link, and says why.
-		isStale := c.state.site.IsNewerThanLog(h.Epochs) && !c.state.Lineage.Epochs.IsOfOtherGroup(c.log.End(), h.Epochs.First())
+		isStale := c.state.site.IsNewerThanLog(h.Epochs) &&
+			!c.state.Lineage.Epochs.IsOfOtherGroup(c.log.End(), h.Epochs.First())
 		if r.responds() && h.WritableMaster && !isStale && h.Epochs.Last().Epoch > found.epochKey.Number {
 			found = knownMaster{r.address, h.Epochs.Last().Key()}
 		}

@@ -187,7 +187,8 @@ func (m *Manager) followRocketMQ(ctx context.Context) error {
 	learned := watermark.New(watermark.Max)
 	ctx, steps := m.newLinkTrace(ctx, args.Addr)
 	traceConnect := steps.catchUpWatcher(&args, 0) // RocketMQ does not say where its log ends.
-	err := m.pullStreamWithTasks(ctx, args, traceConnect, func(ctx context.Context) { trackUpstreamReadable(ctx, m.log, learned) })
+	err := m.pullStreamWithTasks(ctx, args, traceConnect,
+		func(ctx context.Context) { mirrorReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // Trying again would not help.
 		return &linkRefusedError{e}

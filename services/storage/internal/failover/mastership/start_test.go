@@ -219,7 +219,7 @@ func TestWaitingPutsEndWhenSteppingDown(t *testing.T) {
 			atShut = lineageOf(t, clone).Role.String()
 		}
 		h, err := m.m.OnPromise(t.Context(), epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: epochs.Key{Number: 7, ID: 77}})
-		if err != nil || !h.GrantedPromise || h.WritableMaster || h.Promised.Number != 7 || h.End != 5 {
+		if err != nil || !h.GavePromise || h.WritableMaster || h.Promised.Number != 7 || h.End != 5 {
 			t.Fatalf("%+v %v", h, err)
 		}
 		if atShut != "slave" {
@@ -255,15 +255,15 @@ func TestNoAnswerWithoutTheDisk(t *testing.T) {
 			t.Error("the master stepped down though nothing was saved")
 		}
 		h, err := c.nodes[1].m.OnPromise(t.Context(), req)
-		if err != nil || !h.GrantedPromise || lineageOf(t, c.nodes[1].fs.CrashClone(0)).Promised.Number != 7 {
+		if err != nil || !h.GavePromise || lineageOf(t, c.nodes[1].fs.CrashClone(0)).Promised.Number != 7 {
 			t.Errorf("%+v %v", h, err)
 		}
 		again, err := c.nodes[1].m.OnPromise(t.Context(), req)
-		if err != nil || !again.GrantedPromise {
+		if err != nil || !again.GavePromise {
 			t.Errorf("the same promise again: %+v %v", again, err)
 		}
 		req.Epoch = epochs.Key{Number: 7, ID: 78}
-		if h, err := c.nodes[1].m.OnPromise(t.Context(), req); err != nil || h.GrantedPromise || h.Promised.ID != 77 {
+		if h, err := c.nodes[1].m.OnPromise(t.Context(), req); err != nil || h.GavePromise || h.Promised.ID != 77 {
 			t.Errorf("promised epoch 7 twice: %+v %v", h, err)
 		}
 	})

@@ -76,7 +76,7 @@ func (m *Manager) tryToLead(
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
 		s.ProposedEpoch = m.withEpochID(d.Epoch)
-		if err := m.callActor(ctx, candidacy{expectedPromise: s.Lineage.Promised, epochKey: s.ProposedEpoch}); err != nil {
+		if err := m.callActor(ctx, candidacy{expectedPromise: s.Lineage.Promised, epoch: s.ProposedEpoch}); err != nil {
 			return false, false, err
 		}
 		s.Lineage.CandidateEpoch = s.ProposedEpoch

@@ -141,7 +141,8 @@ func (t *Table) Repair(
 	}
 	lo := min(at, s.Min)
 	if at >= s.Min {
-		if there, err := s.unit(at); err != nil || there.EqualIgnoringExt(u) || there.Valid() && !there.Blank() && keep(there) {
+		if there, err := s.unit(at); err != nil || there.EqualIgnoringExt(u) ||
+			there.Valid() && !there.Blank() && keep(there) {
 			return false, err
 		}
 	}

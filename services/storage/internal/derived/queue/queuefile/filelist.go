@@ -25,7 +25,7 @@ type FileList struct {
 	fileSize int64
 
 	ActiveRange FileRange
-	// RangesFoundAtOpen has the ranges of files that existed at the start. KeepOnlyRangeAt makes one of them Range.
+	// RangesFoundAtOpen are the ranges among which KeepOnlyRangeAt chooses ActiveRange.
 	RangesFoundAtOpen []FileRange
 	// DirChanged says that files were made or removed since the caller cleared it.
 	DirChanged bool
@@ -33,7 +33,7 @@ type FileList struct {
 	WasUnpacked bool
 
 	packed      atomic.Pointer[PackedQueue]
-	timesPacked atomic.Int64 // counts the calls of Pack
+	timesPacked atomic.Int64 // counts the calls of SwitchToPacked
 
 	shortFileStarts []int64 // starts of found files that a crash has left without their length
 }
@@ -67,7 +67,6 @@ func (r *FileList) AddFoundFile(start, length int64) {
 	}
 }
 
-// extendShortFiles extends the short files to their full size.
 func (r *FileList) extendShortFiles() error {
 	for i := len(r.shortFileStarts) - 1; i >= 0; i-- {
 		start := r.shortFileStarts[i]
@@ -254,7 +253,7 @@ func (r *FileList) Prefetch(from, to int64) error {
 	return r.pool.release(h)
 }
 
-// DeselectRange moves Range back to RangesFoundAtOpen.
+// DeselectRange moves ActiveRange back to RangesFoundAtOpen.
 func (r *FileList) DeselectRange() { r.RangesFoundAtOpen, r.ActiveRange = r.allRanges(), FileRange{} }
 
 // RemoveFiles removes all files, and the folder and the one above it where they are empty then.
@@ -265,7 +264,7 @@ func (r *FileList) RemoveFiles() error {
 	return err
 }
 
-// removeFromDisk is Clear on the disk alone.
+// removeFromDisk is RemoveFiles on the disk alone.
 func (r *FileList) removeFromDisk() error {
 	for _, run := range r.allRanges() {
 		if err := r.remove(run); err != nil {
@@ -350,7 +349,7 @@ func (r *FileList) Truncate(pos int64) (changed bool, err error) {
 	return changed, errors.Join(err, r.pool.release(h))
 }
 
-// Sync makes the bytes [from, to] durable in files, which is an earlier copy of Range. It skips removed files.
+// Sync makes the bytes [from, to] durable in files, which is an earlier copy of ActiveRange. It skips removed files.
 func (r *FileList) Sync(files FileRange, from, to int64) error {
 	last := min(r.FileStart(to), files.Hi-r.fileSize)
 	for start := max(r.FileStart(from), files.Lo); start <= last; start += r.fileSize {

@@ -46,7 +46,7 @@ func (e UnitRange) PackedSize() int64 {
 	return packedHeaderSize + int64(len(e.Topic)) + (e.To-e.From)*UnitSize
 }
 
-func (e UnitRange) encodePackedHeader() []byte {
+func (e UnitRange) packedHeader() []byte {
 	b := binary.BigEndian.AppendUint32(nil, packedMagic)
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.From))
@@ -189,7 +189,7 @@ func writePacked(f vfs.File, at int64, items []QueueToPack) (entries []*PackedQu
 	}
 	w, buf := bufio.NewWriterSize(io.NewOffsetWriter(f, at), packChunkSize), make([]byte, packChunkSize)
 	for _, item := range items {
-		_, err = w.Write(item.encodePackedHeader())
+		_, err = w.Write(item.packedHeader())
 		for pos := item.From * UnitSize; pos < item.To*UnitSize && err == nil; pos += packChunkSize {
 			b := buf[:min(packChunkSize, item.To*UnitSize-pos)]
 			if err = item.Read(b, pos); err == nil {

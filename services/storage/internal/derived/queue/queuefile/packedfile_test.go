@@ -42,11 +42,12 @@ func TestShelfExample(t *testing.T) {
 }
 
 func FuzzHeader(f *testing.F) {
-	f.Add(example.encodePackedHeader())
-	f.Add(example.encodePackedHeader()[:packedHeaderSize])
-	f.Add(UnitRange{Key{"T", 1}, 5, 4}.encodePackedHeader())
+	f.Add(example.packedHeader())
+	f.Add(example.packedHeader()[:packedHeaderSize])
+	f.Add(UnitRange{Key{"T", 1}, 5, 4}.packedHeader())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.encodePackedHeader()) || e.PackedSize() <= packedHeaderSize) {
+		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.packedHeader()) ||
+			e.PackedSize() <= packedHeaderSize) {
 			t.Errorf("%x was read as %+v", b, e)
 		}
 	})

@@ -30,7 +30,7 @@ func (u Unit) Valid() bool { return u.LogOffset >= 0 && u.Size > 0 }
 // HasExtAddress reports whether the tags code is an address in RocketMQ's ConsumeQueueExt (isExtAddr), and no hash.
 func (u Unit) HasExtAddress() bool { return u.TagsCode < math.MinInt32 }
 
-// EqualIgnoringExt reports whether u equals w, or differs only by having a ConsumeQueueExt address in place of the tags' hash.
+// EqualIgnoringExt reports whether u equals w, or differs only by a ConsumeQueueExt address as its tags code.
 func (u Unit) EqualIgnoringExt(w Unit) bool {
 	return u.LogOffset == w.LogOffset && u.Size == w.Size && (u.TagsCode == w.TagsCode || u.HasExtAddress())
 }
