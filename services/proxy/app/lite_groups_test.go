@@ -40,6 +40,9 @@ func TestABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering(t *testing.
 		t.Error("an unsubscription is confirmed without a broker group that has a master")
 	}
 
+	// The next proxy would send its clients to this one, if it lacked the master for long enough.
+	r.must(r.running.Stop())
+
 	// This proxy finds the group without a master, so any proxy may have confirmed an unsubscription without it.
 	storage.Refuse(true)
 	other := newRigAt(t, func() (*cluster.Cluster, error) { return r.broker, nil }, "", both, func(c *Config) { c.Storages[0] = "broker-b/" + storage.Addr() })
