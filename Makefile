@@ -6,8 +6,9 @@ MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 
 # With the same settings everywhere, the programs, the tests, the harnesses and the linter share one compilation.
+# The linker drops the debugging information, so the compiler need not make it.
 export CGO_ENABLED := 0
-export GOFLAGS     := $(sort $(shell go env GOFLAGS) -trimpath)
+export GOFLAGS     := $(sort $(shell go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false)
 
 BIN      := bin
 TOOLS    := .bin
@@ -66,7 +67,8 @@ demo: build ## The main job, start to end: a RocketMQ store replicated through k
 	@go run ./deploy/e2e/demo -bin $(BIN)
 
 # Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
-GOTEST := go test -vet=off -shuffle=on
+# The compiler saves a fifth of its CPU with a larger heap; the tests keep the usual one.
+GOTEST := go test -vet=off -shuffle=on -toolexec 'env GOGC=400'
 
 # A regular expression that matches any word of a list.
 any = ($(call either,$(1)))
@@ -170,12 +172,12 @@ DURATION ?= 10m
 
 REPLAY ?= $(if $(filter 1,$(ORDINARY)),0,1)
 
-# The changed runtime has all packages compiled anew, which takes less time without debugging information.
+# The changed runtime has all packages compiled anew.
 .PHONY: simulate
 simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 FORCED=1 TWICE=1 REPLAY=0).
 	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
 	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
-	  go test -c -vet=off $${overlay:+-gcflags=all=-dwarf=false} -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
+	  go test -c -vet=off -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
 	  $(if $(filter 1,$(ORDINARY)),-ordinary)

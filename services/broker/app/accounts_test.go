@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // operator holds the cluster key.
@@ -94,6 +95,7 @@ func putAs(t *testing.T, account string, storages ...string) error {
 }
 
 func TestAccountsAndRevocationsOutliveTheMaster(t *testing.T) {
+	testmark.Heavy(t)
 	o := newOperator(t)
 	nodes := freeNodes(t, 3)
 	file := write(t, "broker.yaml", "nodes: ["+strings.Join(nodes, ", ")+"]\nstorage: {ha: {failoverTimeout: 1s}}\n")

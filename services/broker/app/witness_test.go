@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 func TestAWitnessGivesAPairFailover(t *testing.T) {
@@ -43,6 +44,7 @@ func TestAWitnessNeedsASynchronousPair(t *testing.T) {
 }
 
 func TestAPairWithAWitnessGoesOnWithOneNode(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for name, victim := range map[string]int{"without its master": 0, "without its slave": 1} {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // starts are the epochs of a log, with the number of messages before each.
@@ -29,6 +30,7 @@ func shortStartWait(c *Config) { c.StartWait = 100 * time.Millisecond }
 
 // TestOffsetsAcrossEpochs: offset 180 was committed in one log, and counts in another as far as the two are the same.
 func TestOffsetsAcrossEpochs(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		before, after starts

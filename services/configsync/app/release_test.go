@@ -9,6 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -51,6 +52,7 @@ func TestReleasedMetrics(t *testing.T) {
 
 // TestReleasedFolders: the tables that a master and a slave wrote are read as they were, and a master goes on with them.
 func TestReleasedFolders(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	release.Each(t, 1, openReleasedFolders)
 }

@@ -9,6 +9,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
@@ -63,6 +64,7 @@ func (s *sharing) awaitTransfer(offset int64) {
 func (s *sharing) growLog(end int64) { s.storages[0].locked(func() { s.storages[0].end = end }) }
 
 func TestAForcedStandbyIsNotPastAMessageWhoseRetryItLacks(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	const copyEnd = 1000 // Each put of the fake storage ends here.
 	for layout, count := range map[string]int{"a single master": 1, "a synchronous pair": 2, "a failover group": 3} {

@@ -15,6 +15,7 @@ import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -161,6 +162,7 @@ func readInAllWays(t *testing.T, s *testNode, last int64) {
 
 // TestKilledLeader: acknowledged appends survive kill -9 of leaders, and those with a key are stored once.
 func TestKilledLeader(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := newGroup(t, 3, quick)
 	for _, s := range g {

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
@@ -182,6 +183,7 @@ func TestPurgeByAge(t *testing.T) {
 
 // TestPurgeOnFullDisks fills disks to the last byte. A purge makes room on all, with and without a leader.
 func TestPurgeOnFullDisks(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for _, tc := range []struct {
 		full   int

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there.
@@ -38,6 +39,7 @@ func TestReleasedMetrics(t *testing.T) {
 
 // TestReleasedFolders opens the folders of a group that three members had led: each alone, with its vote, then all together.
 func TestReleasedFolders(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	release.Each(t, 1, openReleasedFolders)
 }

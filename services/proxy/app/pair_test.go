@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // newPair starts a proxy before a sync master and a slave of the test's own, which take puts without each other.
@@ -70,6 +71,7 @@ func (r *rig) promoteSlave() {
 }
 
 func TestConsumersGoOnAtTheSlave(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for name, stop := range map[string]func(...*faults.Process){
 		"killed":  faults.Kill,

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestReleasedNames: flags, keys, variables and exit codes of all releases are there.
@@ -26,6 +27,7 @@ func TestReleasedMetrics(t *testing.T) {
 // TestReleasedSnapshotAndReceipts starts a broker on a release's folder in which two groups, one of them ordered, have
 // messages in flight. The handles that its proxy gave out count, and each group gets the rest with the same attempts.
 func TestReleasedSnapshotAndReceipts(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	release.Each(t, 2, func(t *testing.T, from release.Release) {
 		broker := startReleased(t, from)

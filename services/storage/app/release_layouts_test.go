@@ -8,6 +8,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
@@ -29,6 +30,7 @@ func asReleased(c *Config) {
 //
 // From release 5 on, the same sends are a transaction each, and no rollback was refused.
 func TestReleasedTransactions(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	release.Each(t, 4, func(t *testing.T, r release.Release) {
 		t.Run("master", func(t *testing.T) { endReleasedTransactions(t, r, 0) })

@@ -294,6 +294,7 @@ func drain[T any](recv func() (T, error)) {
 // TestConfirmedMessagesSurviveKills: synchronous puts go on while the slaves and the master are killed with -9 in turn; in the
 // end every confirmed message is on all three, once.
 func TestConfirmedMessagesSurviveKills(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := group(t, syncMaster, 2)
 	for _, n := range g {

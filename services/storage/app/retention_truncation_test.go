@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // truncateAfterRemoval has a master and one slave remove their first file while a third node is away. That node is
@@ -44,6 +45,7 @@ func truncateAfterRemoval(t *testing.T, before, after func(master *node)) []*nod
 }
 
 func TestWaitingMessagesSurviveAChangeOfMasterAfterAForcedPromotion(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		property               string
