@@ -261,8 +261,8 @@ groups:
         annotations:
           summary: "Node {{ $labels.tandem_node }} of {{ $labels.tandem_broker }} removes messages because its disk is too full."
           runbook: >-
-            The disk is used beyond diskSpaceCleanForciblyRatio, so messages go before their time. Enlarge it, or remove
-            what else takes its room. `tandemctl status` shows the age of the oldest message.
+            The disk is so full that messages go before their time, or before a slave or the archive has them. Enlarge it,
+            or remove what else takes its room. `tandemctl status` shows the age of the oldest message.
 
       - alert: TandemDelayedMessagesLate
         expr: |

@@ -43,8 +43,8 @@ var addedDocs = map[string]string{
 	"configsync.standby":     "Unless you set it, the broker derives it from `standby`.",
 	"storage.ha.witness":     "Unless you set it, the broker derives it from `witness`.",
 	"proxy.brokerTls.enable": "Unless you set it, it is true if the storage calls other nodes with TLS.",
-	"proxy.autoCreateTopicEnable": "Unless you set it, it is false in a broker with `nodes`, and follows " +
-		"`storage.autoCreateTopicEnable` in a single node.",
+	"proxy.autoCreateTopicEnable": "Unless you set it, it follows `storage.autoCreateTopicEnable` in a single " +
+		"node or with a broker.conf, and is otherwise false.",
 	"proxy.classic.allowAdmin": "Unless you set it, it is true only if `proxy.listen` is a loopback address, " +
 		"`proxy.classic.listen` is empty, and the storage demands no client certificates.",
 }
