@@ -28,7 +28,7 @@ import (
 // consuming is a node.Consumer with the services behind it.
 type consuming struct {
 	*readRig
-	groupnode.Consumer
+	groupnode.ConsumeClient
 	inProcess bool
 }
 
@@ -49,7 +49,7 @@ func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
 			})
 			r.must(err)
 			t.Cleanup(func() { _ = c.Close() })
-			test(t, consuming{r, groupnode.NewConsumer(nil, c), inProcess})
+			test(t, consuming{r, groupnode.NewConsumeClient(nil, c), inProcess})
 		})
 	}
 }

@@ -38,7 +38,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.UnsavedCommitCount()),
 		Watchers: a.sync.WatchStreamCount(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
-		ExpiringCertificates: a.certs.Expiring(),
+		ExpiringCertificates: a.certs.ExpiringCerts(),
 		StandIn:              a.groups.ActingMasterStatus(), LogId: a.logID.Get(),
 		Unfollowed: st.Writable && !a.sync.HasFollowers(), KeepsAccounts: a.accounts.OwnsAccounts(),
 		CoordinatorStarting: st.Writable && !a.groups.IsReadyForHandover(), Drill: a.cfg.Drill,

@@ -12,7 +12,7 @@ func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, com
 	for common < len(a) && common < len(b) && a[common] == b[common] {
 		common++
 	}
-	return min(a.startOffset(common), aEnd, b.startOffset(common), bEnd), common
+	return min(a.startOfEntry(common), aEnd, b.startOfEntry(common), bEnd), common
 }
 
 // SharedPrefixEnd returns the offset below which the log of an epoch has the same bytes as the log of l. For the last
@@ -23,18 +23,18 @@ func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, com
 func (l History) SharedPrefixEnd(epoch int64, known []History) int64 {
 	other := HistoryEndingWith(known, epoch)
 	if other == nil {
-		return l.startOffset(slices.IndexFunc(l, func(e Entry) bool { return e.Epoch > epoch }))
+		return l.startOfEntry(slices.IndexFunc(l, func(e Entry) bool { return e.Epoch > epoch }))
 	}
 	for i, e := range slices.Backward(other) {
 		if j := slices.Index(l, e); j >= 0 {
-			return min(other.startOffset(i+1), l.startOffset(j+1))
+			return min(other.startOfEntry(i+1), l.startOfEntry(j+1))
 		}
 	}
-	return min(other.startOffset(0), l.startOffset(0)) // RocketMQ wrote these bytes before the first epoch.
+	return min(other.startOfEntry(0), l.startOfEntry(0)) // RocketMQ wrote these bytes before the first epoch.
 }
 
-// startOffset returns the offset at which entry i begins. An epoch that is not in the history has not begun.
-func (l History) startOffset(i int) int64 {
+// startOfEntry returns the offset at which entry i begins. An epoch that is not in the history has not begun.
+func (l History) startOfEntry(i int) int64 {
 	if i < 0 || i >= len(l) {
 		return math.MaxInt64
 	}

@@ -11,8 +11,8 @@ const (
 // routes.
 const SharedRoutesFile = "tandem/shared-routes"
 
-// WithSharedRoutesTag adds the tag for shared routes to the random id of an epoch.
-func WithSharedRoutesTag(id uint64) uint64 { return id&^sharedRoutesMask | sharedRoutesTag }
+// IDWithSharedRoutesTag adds the tag for shared routes to the random id of an epoch.
+func IDWithSharedRoutesTag(id uint64) uint64 { return id&^sharedRoutesMask | sharedRoutesTag }
 
-// HasSharedRoutesTag reports whether the id of an epoch has the tag for shared routes.
-func HasSharedRoutesTag(id uint64) bool { return id&sharedRoutesMask == sharedRoutesTag }
+// IDHasSharedRoutesTag reports whether the id of an epoch has the tag for shared routes.
+func IDHasSharedRoutesTag(id uint64) bool { return id&sharedRoutesMask == sharedRoutesTag }

@@ -121,19 +121,19 @@ func (p *Position) applyVerdictToAbsence(verdict Verdict, truncationID uint64) {
 // so that alone counts only where a new connection of the consumer would be moved too.
 func (s Situation) returnsFromOtherLog(c Report) bool {
 	return s.OtherLog == DeposedLog && c.Absence != NotAbsent ||
-		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.commitsGroupOffset(c)
+		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.drivesGroupOffset(c)
 }
 
-// commitsGroupOffset reports whether the group's offset follows the consumer. An application that commits nothing may
+// drivesGroupOffset reports whether the group's offset follows the consumer. An application that commits nothing may
 // read far from that offset.
-func (s Situation) commitsGroupOffset(c Report) bool {
-	return s.movesToGroupOffset(c) && (c.HasCommitted || c.Kind == Push)
+func (s Situation) drivesGroupOffset(c Report) bool {
+	return s.fallsBackToGroupOffset(c) && (c.HasCommitted || c.Kind == Push)
 }
 
 // rewindForAbsence returns the offset to which an absence rewinds a consumer, or c.NextOffset if it does not.
 func (s Situation) rewindForAbsence(c Report) int64 {
 	switch {
-	case !s.returnsFromOtherLog(c) || s.commitsGroupOffset(c):
+	case !s.returnsFromOtherLog(c) || s.drivesGroupOffset(c):
 		return c.NextOffset
 	case c.keepsOwnOffsets(): // Its last commit may be of any age.
 		return min(max(c.LeftAtOffset, s.Saved.QueueEndAt[s.Saved.Truncations.last().LogOffset]), c.NextOffset)

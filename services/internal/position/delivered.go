@@ -93,8 +93,8 @@ type DeliveredRange struct {
 	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
 	From, Next int64
 	ReaderConn ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
-	// Contested says that ReaderConn has not read on since it took over from a connection without a final offset.
-	Contested bool
+	// OldConnMayBeAhead says that ReaderConn has not read on since it took over from a connection without a final offset.
+	OldConnMayBeAhead bool
 	// LogEndWhenLost is the end that the log had when the range became Lost, in bytes.
 	LogEndWhenLost int64
 }
@@ -106,16 +106,16 @@ func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	case r.State == Untracked || r.TruncationID != p.TruncationID:
 		r = DeliveredRange{TruncationID: p.TruncationID, From: p.Conn.ArrivalOffset, ReaderConn: p.Conn.ID}
 	case r.ReaderConn != p.Conn.ID && p.Conn.IsReading && (r.State != Reading || p.NextOffset > r.Next):
-		r.ReaderConn, r.Contested = p.Conn.ID, r.State != Left
+		r.ReaderConn, r.OldConnMayBeAhead = p.Conn.ID, r.State != Left
 	case r.ReaderConn == p.Conn.ID && p.NextOffset > r.Next:
-		r.Contested = false
+		r.OldConnMayBeAhead = false
 	}
 	r.From, r.Next = min(r.From, p.Conn.ArrivalOffset), max(r.Next, p.NextOffset)
 	switch {
 	case r.ReaderConn != p.Conn.ID:
 	case p.Conn.IsReading:
 		r.State, r.LogEndWhenLost = Reading, 0
-	case r.Contested: // The previous connection may have read further.
+	case r.OldConnMayBeAhead: // The previous connection may have read further.
 		return r.MarkLost(logEnd)
 	default:
 		r.State, r.LogEndWhenLost = Left, 0
@@ -154,7 +154,7 @@ func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange
 		State: Reading, TruncationID: s.Truncation.ID, From: s.deliveredRangeStart(old, c), Next: c.NextOffset,
 		ReaderConn: c.Conn.ID,
 	}
-	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.ReaderConn != next.ReaderConn
+	next.OldConnMayBeAhead = old.OldConnMayBeAhead || old.State == Lost || old.State == Reading && old.ReaderConn != next.ReaderConn
 	if old.TruncationID == next.TruncationID {
 		next.Next = max(next.Next, old.Next)
 	}
@@ -221,7 +221,7 @@ func (s Situation) comesFromUnknownLog(c Report) bool {
 	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID &&
 		s.arrivalOffset(c) > s.Saved.QueueEndAt[r.LogEndWhenLost]
 	// Another connection to this log would have taken the delivered range over.
-	jumps := r.ReaderConn == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent &&
+	jumps := r.ReaderConn == c.Conn.ID && !r.OldConnMayBeAhead && c.Kind == Push && c.Absence == SurelyAbsent &&
 		!s.AllReplicasFollow
 	return s.exceedsDelivered(c) && (r.State == Left || exceedsLoss || jumps)
 }
@@ -229,7 +229,7 @@ func (s Situation) comesFromUnknownLog(c Report) bool {
 // RevealsOtherLog reports whether a position report shows that its group has read in an unknown log. The group's other
 // members may follow when this one reads again, and the delivered range then says nothing about them.
 func (s Situation) RevealsOtherLog(c Report) bool {
-	return s.commitsGroupOffset(c) && c.NextOffset > s.Group.Offset && s.comesFromUnknownLog(c)
+	return s.drivesGroupOffset(c) && c.NextOffset > s.Group.Offset && s.comesFromUnknownLog(c)
 }
 
 // needsMasterToVerify reports whether an acting master lacks the part of the log needed to judge a foreign offset.

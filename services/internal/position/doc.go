@@ -114,7 +114,7 @@
 //
 // Broadcasting consumers commit nothing, so the group's offset only serves to announce the reset to them. The
 // coordinator removes it [MaxAbsence] after the first of them has followed. A new client id can take the place of one
-// follower that has stopped ([Situation.ReplacesBroadcaster]).
+// follower that has stopped ([Situation.MayBeSameBroadcaster]).
 //
 // # A truncation
 //

@@ -22,12 +22,12 @@ type ResetRecord struct {
 	QueueEnd int64 // the end that the queue had then
 }
 
-// WasReset reports whether the group has an offset that has ever been reset.
-func (g GroupPosition) WasReset() bool { return g.ResetEpoch != 0 && g.Offset != NoOffset }
+// WasEverReset reports whether the group has an offset that has ever been reset.
+func (g GroupPosition) WasEverReset() bool { return g.ResetEpoch != 0 && g.Offset != NoOffset }
 
 // IsAtResetTarget reports whether the group is still where its last reset put it.
 func (g GroupPosition) IsAtResetTarget() bool {
-	return g.WasReset() && (g.LastReset == nil || g.Offset == g.LastReset.To)
+	return g.WasEverReset() && (g.LastReset == nil || g.Offset == g.LastReset.To)
 }
 
 // ResetID names the last reset. Its number alone would not, as a new master may have lost resets along with messages.
@@ -41,7 +41,7 @@ func (g GroupPosition) ResetID() uint64 {
 
 // isCatchingUpAfterReset reports whether the group has not yet reached the end that the queue had at its last reset.
 func (g GroupPosition) isCatchingUpAfterReset() bool {
-	return g.WasReset() && (g.LastReset == nil || g.Offset < g.LastReset.QueueEnd)
+	return g.WasEverReset() && (g.LastReset == nil || g.Offset < g.LastReset.QueueEnd)
 }
 
 // QueueTruncation is the last truncation of the log, as it concerns one queue.
@@ -136,7 +136,7 @@ func (s Situation) Judge(c Report) Verdict {
 // FollowsReset reports whether a verdict shows that a consumer which may never commit has followed the group's last
 // reset. The coordinator remembers that, so that the reset does not move the consumer again on a new connection.
 func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
-	return verdict == Stay && (c.broadcasts() && s.Group.IsAtResetTarget() || c.keepsOwnOffsets() && s.Group.WasReset())
+	return verdict == Stay && (c.broadcasts() && s.Group.IsAtResetTarget() || c.keepsOwnOffsets() && s.Group.WasEverReset())
 }
 
 // startsAfterGroupStart reports whether a consumer has taken its group for new, and has chosen a later start than the
@@ -152,7 +152,7 @@ func (s Situation) missedReset(c Report) bool {
 	g := s.Group
 	isAtOffset := c.FirstUnfinished == g.Offset && c.NextOffset == g.Offset // a move would change nothing
 	isOthersOffset := c.broadcasts() && !g.IsAtResetTarget()                // committing consumers have advanced it
-	if !g.WasReset() || isAtOffset || isOthersOffset {
+	if !g.WasEverReset() || isAtOffset || isOthersOffset {
 		return false
 	}
 	// A new master may have lost resets along with messages, so their numbers compare only within one log version.
@@ -191,8 +191,8 @@ func (s Situation) usesGroupOffset(c Report) bool {
 	return s.Group.Offset != NoOffset && !c.broadcasts()
 }
 
-// movesToGroupOffset reports whether another log sends the consumer to its group's offset. All others are rewound.
-func (s Situation) movesToGroupOffset(c Report) bool {
+// fallsBackToGroupOffset reports whether another log sends the consumer to its group's offset. All others are rewound.
+func (s Situation) fallsBackToGroupOffset(c Report) bool {
 	return s.usesGroupOffset(c) && !c.keepsOwnOffsets()
 }
 
@@ -201,8 +201,8 @@ func (s Situation) movesToGroupOffset(c Report) bool {
 // message and gone on, and the retry of that message may be lost too.
 func (s Situation) mustMoveToGroupOffset(c Report) bool {
 	fromOtherLog := s.OtherLog != NoOtherLog && !c.Validated.Known ||
-		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.commitsGroupOffset(c)
-	return s.movesToGroupOffset(c) && c.NextOffset > s.Group.Offset &&
+		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.drivesGroupOffset(c)
+	return s.fallsBackToGroupOffset(c) && c.NextOffset > s.Group.Offset &&
 		(s.missedTruncation(c) || fromOtherLog || s.actingMasterMayLackRetry(c))
 }
 

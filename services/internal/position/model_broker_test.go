@@ -134,7 +134,7 @@ func (w *world) truncate() {
 
 // describe answers a query.
 func (w *world) describe() position.CheckAnswer {
-	if w.group.WasReset() && w.group.LastReset == nil && w.standIn == nil {
+	if w.group.WasEverReset() && w.group.LastReset == nil && w.standIn == nil {
 		w.group.LastReset = &position.ResetRecord{To: w.group.Offset, QueueEnd: w.end()}
 	}
 	return position.CheckAnswer{GroupOffset: w.group.Offset, ResetEpoch: w.group.ResetEpoch, TruncationID: w.history.ID}

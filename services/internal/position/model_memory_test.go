@@ -41,15 +41,15 @@ func (w *world) loseReaches() {
 }
 
 func (w *world) hasFollowed(client string) bool {
-	return w.group.WasReset() && w.followed[client] == w.group.ResetID()
+	return w.group.WasEverReset() && w.followed[client] == w.group.ResetID()
 }
 
 func (w *world) recall(s *position.Situation, c position.Report) {
 	s.Saved = position.SavedState{
 		Truncations: w.chain, QueueEndAt: map[int64]int64{},
 		Broadcaster: w.readers[c.BroadcasterID], UnnamedBroadcaster: w.readers[""],
-		SharedRewinds: w.readers[c.SharedStateKey()],
-		Delivered:     w.reaches[c.BroadcasterID], UnnamedDelivered: w.reaches[""],
+		AllMembersRewinds: w.readers[c.SharedStateKey()],
+		Delivered:         w.reaches[c.BroadcasterID], UnnamedDelivered: w.reaches[""],
 		SharedDelivered: w.reaches[c.SharedStateKey()],
 	}
 	for _, point := range s.LogEndsOfLostRanges(c) {
@@ -58,13 +58,13 @@ func (w *world) recall(s *position.Situation, c position.Report) {
 	for _, point := range s.NeededLogOffsets(c) {
 		s.Saved.QueueEndAt[point] = point
 	}
-	s.HasFollowedReset = s.HasFollowedReset || w.hasFollowed(w.follower) && s.ReplacesBroadcaster(c, w.reaches[w.follower])
+	s.HasFollowedReset = s.HasFollowedReset || w.hasFollowed(w.follower) && s.MayBeSameBroadcaster(c, w.reaches[w.follower])
 }
 
 func (w *world) remember(s position.Situation, c position.Report, a position.CheckAnswer) {
 	w.readers[c.BroadcasterID] = s.BroadcasterStateAfter(c, a.Verdict)
 	if a.Verdict == position.Rewind && c.BroadcasterID != "" {
-		w.readers[c.SharedStateKey()] = s.Saved.SharedRewinds.AfterRewind(c.NextOffset, a.RewindTo)
+		w.readers[c.SharedStateKey()] = s.Saved.AllMembersRewinds.AfterRewind(c.NextOffset, a.RewindTo)
 	}
 	if s.FollowsReset(c, a.Verdict) {
 		w.followed[c.BroadcasterID], w.follower = w.group.ResetID(), c.BroadcasterID

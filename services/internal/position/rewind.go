@@ -73,10 +73,10 @@ type SavedState struct {
 	// Delivered is the range of that consumer if it broadcasts, or else of its group. UnnamedDelivered is the
 	// DeliveredRange of the empty client id.
 	Delivered, UnnamedDelivered DeliveredRange
-	// SharedRewinds has the rewinds, and SharedDelivered the delivered range, of all consumers with this
+	// AllMembersRewinds has the rewinds, and SharedDelivered the delivered range, of all consumers with this
 	// SharedStateKey.
-	SharedRewinds   BroadcasterState
-	SharedDelivered DeliveredRange
+	AllMembersRewinds BroadcasterState
+	SharedDelivered   DeliveredRange
 	// QueueEndAt has the end that the queue had at each of the offsets that Situation.NeededLogOffsets returns.
 	QueueEndAt map[int64]int64
 }
@@ -114,9 +114,9 @@ func (s Situation) rewindLogOffsets(c Report) []int64 {
 	link, found := s.firstMissedTruncation(c)
 	_, isKnown := s.acceptedTruncationID(c)
 	switch {
-	case c.FromLookup || s.movesToGroupOffset(c) || len(s.Saved.Truncations) == 0:
+	case c.FromLookup || s.fallsBackToGroupOffset(c) || len(s.Saved.Truncations) == 0:
 	case s.acceptedSinceTruncation(c):
-		if s.hasNewClientID(c) && !s.wasDelivered(c) { // Only other members of its group know the present log.
+		if s.hasNewClientID(c) && !s.mayHaveDelivered(c) { // Only other members of its group know the present log.
 			return []int64{s.Saved.Truncations.last().LogOffset}
 		}
 	case found:
@@ -147,7 +147,7 @@ func (s Situation) beganInLostLog(c Report) bool {
 // read nothing that a truncation may have removed.
 func (s Situation) RewindTo(c Report) int64 {
 	to := min(s.rewindForAbsence(c), s.rewindForUnknownLog(c))
-	if s.movesToGroupOffset(c) {
+	if s.fallsBackToGroupOffset(c) {
 		return to
 	}
 	if s.RestartsAsNewGroup(c) {
@@ -156,7 +156,7 @@ func (s Situation) RewindTo(c Report) int64 {
 	for _, logOffset := range s.rewindLogOffsets(c) {
 		to = min(to, s.Saved.QueueEndAt[logOffset])
 	}
-	if s.Truncation.Recent && s.missedTruncation(c) && !s.wasDelivered(c) {
+	if s.Truncation.Recent && s.missedTruncation(c) && !s.mayHaveDelivered(c) {
 		to = min(to, s.Truncation.QueueEnd)
 	}
 	if s.usesGroupOffset(c) {

@@ -32,8 +32,8 @@ func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRang
 	}, noLogEnd)
 }
 
-// ReplacesBroadcaster reports whether a new client id may belong to the broadcasting consumer of an earlier range.
-func (s Situation) ReplacesBroadcaster(c Report, earlier DeliveredRange) bool {
+// MayBeSameBroadcaster reports whether a new client id may belong to the broadcasting consumer of an earlier range.
+func (s Situation) MayBeSameBroadcaster(c Report, earlier DeliveredRange) bool {
 	return s.hasNewClientID(c) && (earlier.State == Lost || earlier.State == Left && s.arrivalOffset(c) <= earlier.Next)
 }
 
@@ -45,7 +45,7 @@ func (s Situation) hasNewClientID(c Report) bool {
 // broadcasterState returns the BroadcasterState whose rewinds may have left an old offset in the consumer's file.
 func (s Situation) broadcasterState(c Report) BroadcasterState {
 	if s.hasNewClientID(c) {
-		return s.Saved.SharedRewinds
+		return s.Saved.AllMembersRewinds
 	}
 	return s.Saved.Broadcaster
 }
@@ -59,14 +59,14 @@ func (s Situation) deliveredRange(c Report) DeliveredRange {
 	return s.Saved.Delivered
 }
 
-// wasDelivered reports whether the log can have given a consumer without a validated epoch its offset since the last
+// mayHaveDelivered reports whether the log can have given a consumer without a validated epoch its offset since the last
 // truncation. While that is recent, and a rewind therefore short, only reported progress counts.
-func (s Situation) wasDelivered(c Report) bool {
+func (s Situation) mayHaveDelivered(c Report) bool {
 	r, offset := s.deliveredRange(c), s.arrivalOffset(c)
 	switch {
 	case c.Validated.Known || c.Conn == Connection{} || r.State == Untracked || r.TruncationID != s.Truncation.ID:
 		return false
-	case !c.broadcasts() && s.Saved.SharedRewinds.mayPredateRewind(c.FirstUnfinished): // Its heartbeat comes too late.
+	case !c.broadcasts() && s.Saved.AllMembersRewinds.mayPredateRewind(c.FirstUnfinished): // Its heartbeat comes too late.
 		return false
 	case offset > r.Next:
 		return !s.Truncation.Recent && !s.comesFromUnknownLog(c)

@@ -56,7 +56,7 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 	c, addresses := a.cfg, addressesOf(s.Record)
 	synced := a.log.Synced() // before the last index, which it must not pass while the log grows
 	out := &ledgerv1.StatusResponse{
-		Rights: a.rights.Status(), ExpiringCertificates: a.certs.Expiring(),
+		Rights: a.rights.Status(), ExpiringCertificates: a.certs.ExpiringCerts(),
 		Group: c.Group, Id: c.SelfID, Address: addresses[s.ID], Role: roles[s.Role], Term: int64(s.Term), Vote: string(s.Vote),
 		Leader: string(s.Leader), LeaderAddress: addresses[s.Leader], Voter: s.Voter, FirstIndex: int64(a.log.First()),
 		LastIndex: int64(a.log.Last()), CommittedIndex: int64(s.Committed), SyncedIndex: int64(synced),

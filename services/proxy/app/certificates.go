@@ -15,6 +15,6 @@ func watchCertificates(c *Config, env *service.Env, announcer *peers.Announcer) 
 	if err := certs.RegisterGauge(env.MeterProvider); err != nil {
 		env.Logger.Error("metric not registered", slog.Any("error", err))
 	}
-	announcer.ExpiringCertificates = certs.Expiring
+	announcer.ExpiringCertificates = certs.ExpiringCerts
 	return service.Actor{Name: "certificates", Run: func(ctx context.Context) error { return certs.Run(ctx, env.Logger) }}
 }

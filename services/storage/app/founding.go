@@ -15,14 +15,14 @@ const rocketMQFile = "config/consumerFilter.json"
 func (a *app) newEpochID() uint64 {
 	id := max(1, rand.Uint64())
 	if a.hasSharedRoutes() {
-		id = epochs.WithSharedRoutesTag(id)
+		id = epochs.IDWithSharedRoutesTag(id)
 	}
 	return id
 }
 
 func (a *app) hasSharedRoutes() bool {
 	if history := a.role.State().Lineage.Epochs; len(history) > 0 {
-		return epochs.HasSharedRoutesTag(history.First().ID)
+		return epochs.IDHasSharedRoutesTag(history.First().ID)
 	}
 	has := func(name string) bool {
 		_, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, name))

@@ -61,7 +61,7 @@ func (a *app) shownPeers(st mastership.State) []string {
 	return a.cfg.ownSite()
 }
 
-// drillBits turn the id of a log into the id of its drill. They spare the mark of epochs.WithSharedRoutesTag.
+// drillBits turn the id of a log into the id of its drill. They spare the mark of epochs.IDWithSharedRoutesTag.
 const drillBits = 0xd1 << 56
 
 // shownLogID returns the id by which clients and config sync nodes tell this log from others. The epoch history of a

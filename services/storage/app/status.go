@@ -70,7 +70,7 @@ const reasonSavedRole = "ROLE_NOT_AS_CONFIGURED"
 func (a *app) status() *storagev1.StatusResponse {
 	st := a.state()
 	out := &storagev1.StatusResponse{
-		Rights: a.rights.Status(), ExpiringCertificates: a.certs.Expiring(),
+		Rights: a.rights.Status(), ExpiringCertificates: a.certs.ExpiringCerts(),
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
 		Role: rpc.Role(st.Role), Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy,
 		Epochs: rpc.Epochs(st.Lineage.Epochs), PromisedEpoch: st.Lineage.Promised.Number, Whole: st.Lineage.Complete(),

@@ -135,7 +135,7 @@ func (a *app) openWitnessServer() (err error) {
 		return err
 	}
 	a.rights.Register(a.server)
-	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
+	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.ExpiringCerts})
 	storagev1.RegisterStorageAdminServiceServer(a.server, statusOnly{admin: &rpc.Admin{Compose: a.witnessOnlyStatus}})
 	return nil
 }
@@ -161,7 +161,7 @@ func (a *app) witnessOnlyStatus() *storagev1.StatusResponse {
 	out := &storagev1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, Role: storagev1.Role_ROLE_WITNESS, WitnessedPairs: a.witnessedPairs(),
 		Rights: a.rights.Status(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
-		ExpiringCertificates: a.certs.Expiring(),
+		ExpiringCertificates: a.certs.ExpiringCerts(),
 	}
 	a.diskStatus(out)
 	return out

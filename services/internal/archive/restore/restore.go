@@ -152,7 +152,7 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 		r.bad[plan.Point] = err
 		return Result{}, err
 	}
-	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && epochs.HasSharedRoutesTag(log) {
+	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && epochs.IDHasSharedRoutesTag(log) {
 		files[epochs.SharedRoutesFile] = nil
 	}
 	older, err := r.parentsOf(ctx, plan.Point)

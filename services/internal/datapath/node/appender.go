@@ -178,7 +178,7 @@ func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result,
 		first = nil
 		ctx, span = a.assignIDsAndSpan(ctx, &p)
 	}
-	if first != nil && first.Confirmed() {
+	if first != nil && first.EndedWithPutOK() {
 		results = first.results
 	} else {
 		results, err = (&putRetrier{Appender: a, put: p}).run(ctx, first)

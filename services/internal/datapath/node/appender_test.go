@@ -152,7 +152,7 @@ func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
 	queued := queue()
 	a.SetMaster(master.Addr())
 	l.deliverOutcomes([]sendgroup.Outcome{{SendNumber: 1, Results: []*client.Result{{Status: client.StatusOK}}}})
-	if !sent.Confirmed() || !errors.Is(queued.err, errNotQueued) || len(a.links) != 0 {
+	if !sent.EndedWithPutOK() || !errors.Is(queued.err, errNotQueued) || len(a.links) != 0 {
 		t.Errorf("the sent try has %v, the queued one has %v, and %d links are left", sent.err, queued.err, len(a.links))
 	}
 }

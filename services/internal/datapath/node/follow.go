@@ -21,7 +21,7 @@ type QueueWatcher interface {
 }
 
 // Follow implements Consumer.
-func (c consumer) Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error {
+func (c consumeClient) Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error {
 	inProcess := func(addr string) func(context.Context) error {
 		storage := storageAt(c.network, addr)
 		if storage == nil {

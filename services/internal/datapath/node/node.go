@@ -3,7 +3,7 @@ package node
 // Node is all that a proxy does with the messages of one broker group.
 type Node struct {
 	*Appender
-	Consumer
+	ConsumeClient
 }
 
 // IdleHeader marks a call to a coordinator that no consumer waits for. A slave does not become the acting master for

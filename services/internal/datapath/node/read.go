@@ -12,9 +12,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 )
 
-// Consumer reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
+// ConsumeClient reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
 // then: as a Go call if that node runs in this process, else over gRPC. All methods may be called concurrently.
-type Consumer interface {
+type ConsumeClient interface {
 	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
 	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
 	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
@@ -25,8 +25,8 @@ type Consumer interface {
 	// Follow reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin for each
 	// storage that it tries.
 	Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error
-	// Scan is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
-	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, error)
+	// ReadUnbuffered is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
+	ReadUnbuffered(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
 	// Ack finishes leased messages, and returns an error or nil for each handle.
@@ -53,13 +53,13 @@ func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessSt
 	return func(addr string) coordinator.InProcessStorage { return storageAt(n, addr) }
 }
 
-// NewConsumer returns the Consumer of a client, whose options should have CoordinatorFinder and StorageFinder.
-func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
-	return consumer{c, n, new(readAhead)}
+// NewConsumeClient returns the Consumer of a client, whose options should have CoordinatorFinder and StorageFinder.
+func NewConsumeClient(n *network.Network, c *coordinator.Client) ConsumeClient {
+	return consumeClient{c, n, new(readAhead)}
 }
 
-// consumer leaves the search for nodes, the choice among them and the retries to its client.
-type consumer struct {
+// consumeClient leaves the search for nodes, the choice among them and the retries to its client.
+type consumeClient struct {
 	*coordinator.Client
 	network   *network.Network
 	readAhead *readAhead
@@ -88,7 +88,7 @@ func (r *ReadResult) Allocate(room Padding, size int) []byte {
 }
 
 // ReadAtOnce implements Consumer.
-func (c consumer) ReadAtOnce(
+func (c consumeClient) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, bool) {
 	req.Raw = true
@@ -106,7 +106,7 @@ func (c consumer) ReadAtOnce(
 }
 
 // Read implements Consumer.
-func (c consumer) Read(
+func (c consumeClient) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
 	req.Raw = true
@@ -116,8 +116,8 @@ func (c consumer) Read(
 		})
 }
 
-// Scan implements Consumer.
-func (c consumer) Scan(
+// ReadUnbuffered implements Consumer.
+func (c consumeClient) ReadUnbuffered(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
 	req.Raw = true
@@ -125,7 +125,7 @@ func (c consumer) Scan(
 }
 
 // fetch reads at the storage that serves just now.
-func (c consumer) fetch(
+func (c consumeClient) fetch(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, opts ...grpc.CallOption,
 ) (ReadResult, error) {
 	var buffer *[]byte

@@ -53,8 +53,10 @@ type tryWaiter chan struct{}
 
 func (w tryWaiter) Tried([]*Try) { close(w) }
 
-// Confirmed reports whether a try has ended with PUT_OK. The storage then no longer reads its messages.
-func (t *Try) Confirmed() bool { return t.err == nil && t.results[0].GetStatus() == client.StatusOK }
+// EndedWithPutOK reports whether a try has ended with PUT_OK. The storage then no longer reads its messages.
+func (t *Try) EndedWithPutOK() bool {
+	return t.err == nil && t.results[0].GetStatus() == client.StatusOK
+}
 
 // IsUnclaimed reports whether t is a started try that has not been passed to Append yet. It may be nil.
 func (t *Try) IsUnclaimed() bool { return t != nil && !t.claimedByAppend }

@@ -93,7 +93,7 @@ func TestAFrameIsARequestOfProtobuf(t *testing.T) {
 		t.Fatal(err)
 	}
 	group, err := received.EncodedGroup()
-	if messages, first := PeekHeader(group); err != nil || messages != 3 || first != 2 ||
+	if messages, first := PeekCountAndFirstSend(group); err != nil || messages != 3 || first != 2 ||
 		!reflect.DeepEqual(group, request.GetGroup()) {
 		t.Errorf("%x and %x, %v", group, request.GetGroup(), err)
 	}

@@ -42,9 +42,9 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	return b
 }
 
-// PeekHeader returns how many messages an encoded group claims to have, and the number of its first send. Decode takes
+// PeekCountAndFirstSend returns how many messages an encoded group claims to have, and the number of its first send. Decode takes
 // memory for no more messages.
-func PeekHeader(encoded []byte) (messages int, first uint64) {
+func PeekCountAndFirstSend(encoded []byte) (messages int, first uint64) {
 	r := &fieldReader{data: encoded}
 	return r.messageCount(), uint64(r.varintInRange("number", 1, math.MaxInt64))
 }

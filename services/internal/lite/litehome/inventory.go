@@ -12,8 +12,8 @@ import (
 
 // Inventory is the lite topics that a parent had in one broker group at some time. It takes eight bytes for each.
 type Inventory struct {
-	// HasDisplacedNames says that the hash of some of the names leads to another broker group.
-	HasDisplacedNames bool
+	// HasNamesHashedElsewhere says that the hash of some of the names leads to another broker group.
+	HasNamesHashedElsewhere bool
 
 	nameHashes []uint64 // They are sorted.
 }

@@ -76,8 +76,8 @@ func FromStatus(st *configsyncv1.StatusResponse) *storagev1.TableVersions {
 	return all
 }
 
-// HasConfirmedOffsets reports whether a table of offsets with this version has all changes that were confirmed to an
+// CoversOperatorOffsets reports whether a table of offsets with this version has all changes that were confirmed to an
 // operator.
-func HasConfirmedOffsets(epoch, counter int64, committed *storagev1.TableVersions) bool {
+func CoversOperatorOffsets(epoch, counter int64, committed *storagev1.TableVersions) bool {
 	return !isBehind(&storagev1.NotedVersion{Epoch: epoch, Counter: counter}, committed.GetConfirmedOffsets())
 }

@@ -25,8 +25,8 @@ func FilesOf(t grpcx.TLS) Files { return Files{Cert: t.CertFile, Key: t.KeyFile,
 type watchedFiles struct {
 	Files
 
-	contents      [][]byte                     // the files as they were last read
-	firstToExpire map[string]*x509.Certificate // each file's first certificate to expire
+	contents            [][]byte                     // the files as they were last read
+	firstToExpireByFile map[string]*x509.Certificate // each file's first certificate to expire
 }
 
 // reload reads the files again. The port that uses them reports if they are not usable.
@@ -52,7 +52,7 @@ func (w *watchedFiles) reload() {
 			return
 		}
 	}
-	w.firstToExpire = earliest
+	w.firstToExpireByFile = earliest
 }
 
 // contentOf returns nothing for a file that cannot be read, which is as unusable as an empty one.
@@ -61,7 +61,7 @@ func contentOf(file string) []byte {
 	return content
 }
 
-// firstToExpire returns nil if the PEM text has no certificate. A CA does not count if the text also has its renewal,
+// expiryPerFile returns nil if the PEM text has no certificate. A CA does not count if the text also has its renewal,
 // which vouches for the same certificates.
 func firstToExpire(text []byte) (first *x509.Certificate) {
 	var all []*x509.Certificate

@@ -26,7 +26,7 @@ const (
 // Watcher follows the certificate files of one service. Expiring may be called concurrently, and reads no file.
 type Watcher struct {
 	fileSets      []*watchedFiles                                  // Only Open and then Run use them.
-	firstToExpire atomic.Pointer[[]*clusterv1.ExpiringCertificate] // one for each file, however late it expires
+	expiryPerFile atomic.Pointer[[]*clusterv1.ExpiringCertificate] // one for each file, however late it expires
 }
 
 // Open reads the files.
@@ -45,7 +45,7 @@ func (w *Watcher) reload() {
 	byFile := map[string]*clusterv1.ExpiringCertificate{}
 	for _, set := range w.fileSets {
 		set.reload()
-		for file, c := range set.firstToExpire {
+		for file, c := range set.firstToExpireByFile {
 			if other := byFile[file]; other == nil || c.NotAfter.Before(other.GetExpiresAt().AsTime()) {
 				byFile[file] = &clusterv1.ExpiringCertificate{
 					File: file, Subject: c.Subject.String(), ExpiresAt: timestamppb.New(c.NotAfter),
@@ -58,16 +58,16 @@ func (w *Watcher) reload() {
 	for _, file := range slices.Sorted(maps.Keys(byFile)) {
 		all = append(all, byFile[file])
 	}
-	w.firstToExpire.Store(&all)
+	w.expiryPerFile.Store(&all)
 }
 
 func timeLeft(c *clusterv1.ExpiringCertificate) time.Duration {
 	return time.Until(c.GetExpiresAt().AsTime())
 }
 
-// Expiring returns the certificates that expire within 30 days or have expired. The caller must not change them.
-func (w *Watcher) Expiring() (soon []*clusterv1.ExpiringCertificate) {
-	for _, c := range *w.firstToExpire.Load() {
+// ExpiringCerts returns the certificates that expire within 30 days or have expired. The caller must not change them.
+func (w *Watcher) ExpiringCerts() (soon []*clusterv1.ExpiringCertificate) {
+	for _, c := range *w.expiryPerFile.Load() {
 		if timeLeft(c) <= warningPeriod {
 			soon = append(soon, c)
 		}
@@ -80,7 +80,7 @@ func (w *Watcher) RegisterGauge(meters metric.MeterProvider) error {
 	set := instrument.New(meters.Meter("github.com/tandemlog/tandem/certwatch"))
 	set.Gauges("tandem.certificate.time_left", "s", "Time until the first certificate of a file expires, by file.",
 		func(observe instrument.Observe) {
-			for _, c := range *w.firstToExpire.Load() {
+			for _, c := range *w.expiryPerFile.Load() {
 				observe(int64(timeLeft(c).Seconds()), attribute.String("file", c.GetFile()))
 			}
 		})
@@ -108,7 +108,7 @@ func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
 
 func (w *Watcher) warn(log *slog.Logger, warned map[string]loggedWarning) {
 	now := time.Now()
-	for _, c := range w.Expiring() {
+	for _, c := range w.ExpiringCerts() {
 		last, end := warned[c.GetFile()], c.GetExpiresAt().AsTime()
 		if last.expiresAt.Equal(end) && now.Sub(last.loggedAt) < logEvery &&
 			last.loggedAt.After(end) == now.After(end) {

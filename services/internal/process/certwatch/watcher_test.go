@@ -54,7 +54,7 @@ func TestTheReportFollowsTheUsableFiles(t *testing.T) {
 		t.Helper()
 		w.reload()
 		var got []string
-		for _, c := range w.Expiring() {
+		for _, c := range w.ExpiringCerts() {
 			got = append(got, filepath.Base(c.GetFile())+" "+c.GetSubject())
 		}
 		if strings.Join(got, ", ") != want {

@@ -32,11 +32,11 @@ type Broker struct {
 	lastCoordinator atomic.Pointer[coordinator.Serving] // the coordinator that has last served the broker group
 	// needsShortClientIDs says that the coordinator ended the last stream because of a long id, as release 4 does.
 	needsShortClientIDs atomic.Bool
-	// coordinatorStopAt is when the last coordinator said that it stops; nil: it has not.
-	coordinatorStopAt  atomic.Pointer[time.Time]
-	committer          *offsetCommitter
-	queueEnds          queueEnds
-	closedConnProgress closedConnProgress
+	// coordinatorStoppingSince is when the last coordinator said that it stops; nil: it has not.
+	coordinatorStoppingSince atomic.Pointer[time.Time]
+	committer                *offsetCommitter
+	queueEnds                queueEnds
+	closedConnProgress       closedConnProgress
 
 	firstClassicUse     *syncx.Event
 	reportWakeup        syncx.Wakeup // wakes reportToCoordinator when there is something to report
@@ -98,7 +98,7 @@ func (b *Broker) runCoordinatorStream(ctx context.Context) {
 			for _, c := range b.server.connections() { // this coordinator may have another log, or a reset was missed
 				c.invalidatePositions(b, "")
 			}
-			b.coordinatorStopAt.Store(nil)
+			b.coordinatorStoppingSince.Store(nil)
 			rosters := b.server.groups.rostersOfEndedStreams(b)
 			b.server.groups.coordinatorStreamOpened(b)
 			defer b.server.groups.coordinatorStreamClosed(b)
@@ -113,7 +113,7 @@ func (b *Broker) runCoordinatorStream(ctx context.Context) {
 				case err != nil:
 					b.needsShortClientIDs.Store(isClientIDRefusal(err))
 					if errdefs.ReasonOf(grpcx.FromStatus(err)) == "COORDINATOR_CHANGING" {
-						b.coordinatorStopAt.Store(new(time.Now()))
+						b.coordinatorStoppingSince.Store(new(time.Now()))
 					}
 					return err
 				case news.GetRoster() != nil:
@@ -173,7 +173,7 @@ func (b *Broker) coordinatorAcceptsID(id string) bool {
 	return len(id) <= maxIDLength || !b.needsShortClientIDs.Load()
 }
 
-type relayRequest = configsyncv1.RelayPullersRequest
+type coordinatorMsg = configsyncv1.RelayPullersRequest
 
 // reportToCoordinator sends all that the proxy knows, and then each change. The stream's receiver handles failures.
 func (b *Broker) reportToCoordinator(
@@ -185,7 +185,7 @@ func (b *Broker) reportToCoordinator(
 	}
 	for _, roster := range rosters {
 		if err == nil {
-			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Roster{Roster: roster}})
+			err = stream.Send(&coordinatorMsg{News: &configsyncv1.RelayPullersRequest_Roster{Roster: roster}})
 		}
 	}
 	tick := time.NewTicker(progressInterval)
@@ -197,7 +197,7 @@ func (b *Broker) reportToCoordinator(
 		case <-b.reportWakeup:
 			err = b.sendReports(stream)
 		case relayed := <-b.notesToOtherProxies:
-			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: relayed}})
+			err = stream.Send(&coordinatorMsg{News: &configsyncv1.RelayPullersRequest_Note{Note: relayed}})
 		case <-ended:
 			return
 		}
@@ -205,7 +205,7 @@ func (b *Broker) reportToCoordinator(
 }
 
 func (b *Broker) sendProxyID(stream coordinator.PullerStream) error {
-	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.server.groups.proxyID}})
+	return stream.Send(&coordinatorMsg{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.server.groups.proxyID}})
 }
 
 func (b *Broker) sendReports(stream coordinator.PullerStream) error {
@@ -219,7 +219,7 @@ func (b *Broker) sendReports(stream coordinator.PullerStream) error {
 		return err
 	}
 	for _, report := range reports {
-		if err := stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Report{Report: report}}); err != nil {
+		if err := stream.Send(&coordinatorMsg{News: &configsyncv1.RelayPullersRequest_Report{Report: report}}); err != nil {
 			return err
 		}
 	}

@@ -35,11 +35,11 @@ type relayedFrame struct {
 
 // clientRegistry finds a client by its id, also at another proxy.
 type clientRegistry struct {
-	mu             sync.Mutex
-	byClientID     connsByName
-	byReplyID      connsByName // by the id under which a client gets replies (Caller.AccountScopedID)
-	idsByConn      map[*conn]clientIDs
-	pendingAnswers map[string]chan relayedFrame // for answers from other proxies, by the request's random token
+	mu                  sync.Mutex
+	byClientID          connsByName
+	byReplyID           connsByName // by the id under which a client gets replies (Caller.AccountScopedID)
+	idsByConn           map[*conn]clientIDs
+	awaitedProxyAnswers map[string]chan relayedFrame // for answers from other proxies, by the request's random token
 }
 
 type clientIDs struct{ clientID, replyID string }
@@ -56,7 +56,7 @@ func (n connsByName) remove(name string, c *conn) {
 func newClientRegistry() *clientRegistry {
 	return &clientRegistry{
 		byClientID: connsByName{}, byReplyID: connsByName{}, idsByConn: map[*conn]clientIDs{},
-		pendingAnswers: map[string]chan relayedFrame{},
+		awaitedProxyAnswers: map[string]chan relayedFrame{},
 	}
 }
 
@@ -117,7 +117,7 @@ func (cs *clientRegistry) connsByReplyID(id string) []*conn {
 	return slices.Clone(cs.byReplyID[id])
 }
 
-func (cs *clientRegistry) all() map[*conn]clientIDs {
+func (cs *clientRegistry) allIDsByConn() map[*conn]clientIDs {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return maps.Clone(cs.idsByConn)
@@ -135,12 +135,12 @@ func (b *Broker) askOtherProxies(
 	cs, answers := b.server.clients, make(chan relayedFrame, 16)
 	question.Remark = rand.Text()
 	cs.mu.Lock()
-	cs.pendingAnswers[question.Remark] = answers
+	cs.awaitedProxyAnswers[question.Remark] = answers
 	cs.mu.Unlock()
 	return answers, func() {
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
-		delete(cs.pendingAnswers, question.Remark)
+		delete(cs.awaitedProxyAnswers, question.Remark)
 	}, b.sendToOtherProxies(ctx, id, question)
 }
 
@@ -188,8 +188,8 @@ func (c *conn) askClient(ctx context.Context, id string, question relayedFrame) 
 func (c *conn) deliverAnswer(a relayedFrame) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if to := c.pendingAnswers[a.Opaque]; to != nil {
-		delete(c.pendingAnswers, a.Opaque)
+	if to := c.awaitedClientAnswers[a.Opaque]; to != nil {
+		delete(c.awaitedClientAnswers, a.Opaque)
 		to <- a
 	}
 }
@@ -224,7 +224,7 @@ func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
 		select {
-		case cs.pendingAnswers[id] <- p:
+		case cs.awaitedProxyAnswers[id] <- p:
 		default:
 		}
 	} else if header.Code == cursorQueryCode {
@@ -289,7 +289,7 @@ type ProducerInfo struct {
 
 // localProducers returns the connections of a producer group at this proxy. An empty name means all groups.
 func (s *Server) localProducers(group string) (found []ProducerInfo) {
-	for c, id := range s.clients.all() {
+	for c, id := range s.clients.allIDsByConn() {
 		c.mu.Lock()
 		p := c.producerState
 		for _, name := range p.groups {

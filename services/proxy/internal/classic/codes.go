@@ -133,27 +133,27 @@ func sendErrorCode(_ *Request, err error) Code {
 	return c
 }
 
-// noAnswerForGoClient gives the Go client no answer in place of an error. It ignores the code, and would drop all its
+// codeOrNoAnswerForGo gives the Go client no answer in place of an error. It ignores the code, and would drop all its
 // queues or count a failed message as sent back; after a timeout it does neither.
-func noAnswerForGoClient(r *Request, err error) Code {
+func codeOrNoAnswerForGo(r *Request, err error) Code {
 	if r.fromGoClient() {
 		return noAnswer
 	}
 	return codeOf(err)
 }
 
-// sendBackErrorCode is noAnswerForGoClient, but lets the Go client give up a message that retention has removed. If its
+// sendBackErrorCode is codeOrNoAnswerForGo, but lets the Go client give up a message that retention has removed. If its
 // listener never succeeded, it would otherwise repeat that message for ever, and commit nothing behind it.
 func sendBackErrorCode(r *Request, err error) Code {
 	if errdefs.ReasonOf(err) == "OFFSET_OUT_OF_RANGE" {
 		return SystemError
 	}
-	return noAnswerForGoClient(r, err)
+	return codeOrNoAnswerForGo(r, err)
 }
 
-// successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start or
+// offsetQueryErrorCode makes clients ask again later. After an error code the Java client 4 would begin at the start or
 // the end of the queue, as if the group were new. A denial keeps its code, as that lookup would be denied too.
-func successWithoutOffset(r *Request, err error) Code {
+func offsetQueryErrorCode(r *Request, err error) Code {
 	if r.Err != nil || r.accessDenied {
 		return codeOf(err)
 	}

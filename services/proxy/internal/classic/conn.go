@@ -78,22 +78,22 @@ type conn struct {
 	memberships map[string]*membership // by consumer group; groups.mu guards it and heartbeatAt
 	heartbeatAt time.Time              // when the last heartbeat came
 
-	mu                sync.Mutex // guards the following
-	requestBytes      int64      // taken from the memory budget of requests
-	parkedPullBytes   int64      // taken from the memory budget of parked pulls
-	runningRequests   int        // counts the requests in progress
-	drainState        drainState
-	routeState        clientRoutes
-	chunkBeingWritten writeChunk   // frames that the writer has taken and not written yet
-	queuedChunks      []writeChunk // frames that are written before the frames in chunkBeingFilled
-	chunkBeingFilled  *[]byte      // frames that the writer has not taken yet
-	unsentBytes       int          // counts the bytes of all unwritten frames
-	writing           bool
-	stateChanged      syncx.Broadcast    // fires when a request ends, or bytes are written
-	waitingPulls      map[*pull]struct{} // the pulls that may be parked
-	headerEncoding    frame.Encoding
-	lastOpaque        int32                       // the number of the last request to the client
-	pendingAnswers    map[int32]chan relayedFrame // for the client's answers, by the request's number
+	mu                   sync.Mutex // guards the following
+	requestBytes         int64      // taken from the memory budget of requests
+	parkedPullBytes      int64      // taken from the memory budget of parked pulls
+	runningRequests      int        // counts the requests in progress
+	drainState           drainState
+	routeState           clientRoutes
+	chunkBeingWritten    writeChunk   // frames that the writer has taken and not written yet
+	queuedChunks         []writeChunk // frames that are written before the frames in chunkBeingFilled
+	chunkBeingFilled     *[]byte      // frames that the writer has not taken yet
+	unsentBytes          int          // counts the bytes of all unwritten frames
+	writing              bool
+	stateChanged         syncx.Broadcast    // fires when a request ends, or bytes are written
+	waitingPulls         map[*pull]struct{} // the pulls that may be parked
+	headerEncoding       frame.Encoding
+	lastOpaque           int32                       // the number of the last request to the client
+	awaitedClientAnswers map[int32]chan relayedFrame // for the client's answers, by the request's number
 	consumeState
 	producerState connProducerState
 	lastCaller    access.Caller // the account of the client, as rememberCaller has recorded it

@@ -253,7 +253,7 @@ func (c *cursor) submitPositionReport(ctx context.Context, report position.Repor
 	}
 	c.withPosition(func(p *position.Position) {
 		if p.ApplyAnswer(answer, checkID) {
-			c.checkedBy = c.broker.answeringCoordinator(at)
+			c.checkedBy = c.broker.coordinatorOfAnswer(at)
 		}
 	})
 	if answer.Verdict == position.Move || answer.FromRelease3 { // A coordinator of release 3 gives no verdict.
@@ -263,8 +263,8 @@ func (c *cursor) submitPositionReport(ctx context.Context, report position.Repor
 	return nil
 }
 
-// answeringCoordinator returns the coordinator that has answered. In release 3 it names itself only in its stream.
-func (b *Broker) answeringCoordinator(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
+// coordinatorOfAnswer returns the coordinator that has answered. In release 3 it names itself only in its stream.
+func (b *Broker) coordinatorOfAnswer(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
 	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.lastCoordinator.Load().GetEpoch()})
 }
 

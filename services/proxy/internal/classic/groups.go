@@ -29,7 +29,7 @@ type groupRegistry struct {
 	mu               sync.Mutex // guards the following, with all groups and memberships
 	byName           map[string]*group
 	unreportedGroups map[*Broker]map[string]bool         // nil while the broker group has no stream
-	rosters          map[*Broker]map[string]*groupRoster // by group, also for the groups without a client here
+	memberRosters    map[*Broker]map[string]*groupRoster // by group, also for the groups without a client here
 }
 
 type group struct {
@@ -69,10 +69,10 @@ type unidentifiedClient struct {
 func newGroupRegistry(brokers []*Broker) *groupRegistry {
 	gs := &groupRegistry{
 		brokers: brokers, proxyID: rand.Uint64() | 1, byName: map[string]*group{},
-		unreportedGroups: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*groupRoster{},
+		unreportedGroups: map[*Broker]map[string]bool{}, memberRosters: map[*Broker]map[string]*groupRoster{},
 	}
 	for _, b := range brokers {
-		gs.rosters[b] = map[string]*groupRoster{}
+		gs.memberRosters[b] = map[string]*groupRoster{}
 	}
 	return gs
 }

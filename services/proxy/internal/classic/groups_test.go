@@ -19,7 +19,7 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 	}
 	for i, id := range []string{"short", strings.Repeat("i", 256)} {
 		g.memberships[&conn{brokerOfPort: b}] = &membership{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
-		g.queueLocks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, renewedAt: now}
+		g.queueLocks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{ownerID: id, renewedAt: now}
 	}
 	for field, want := range map[string]int{"client_id": 1, "group": 2} {
 		b.needsShortClientIDs.Store(isClientIDRefusal(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
@@ -61,7 +61,7 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 		"another connection": {heldLock{"a", "there", now}, &now, false},
 	} {
 		b, gs := new(Broker), newGroupRegistry(nil)
-		b.coordinatorStopAt.Store(c.changing)
+		b.coordinatorStoppingSince.Store(c.changing)
 		gs.byName["G"] = &group{queueLocks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
 		req := &configsyncv1.LockQueuesRequest{
 			Group: "G", ClientId: "a", Address: "here", Renewal: true, Queues: []*configsyncv1.TopicQueue{{Topic: "T"}},

@@ -32,8 +32,8 @@ type lockedQueue struct {
 
 // heldLock is a queue lock that the proxy remembers, to report it to the next coordinator.
 type heldLock struct {
-	owner, address string
-	renewedAt      time.Time
+	ownerID, address string
+	renewedAt        time.Time
 }
 
 func (s *Server) lockBatch(ctx context.Context, r *Request) (Answer, error) {
@@ -81,7 +81,7 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 		return nil, err
 	}
 	b := s.brokerByName(name)
-	req.Renewal = r.conn.isLockRenewal(b, req)
+	req.Renewal = r.conn.observeLockRequest(b, req)
 	if st, err := s.groups.memberState(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
 		req.Heartbeats, req.Moved = st.heartbeatSummary, st.member == nil
 	}
@@ -108,9 +108,9 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 	return held, nil
 }
 
-// isLockRenewal reports whether the client has had the locks of a request before, and records an unlock. Clients take
+// observeLockRequest reports whether the client has had the locks of a request before, and records an unlock. Clients take
 // queues one by one, and before they pull; they renew all at once.
-func (c *conn) isLockRenewal(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
+func (c *conn) observeLockRequest(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
 		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
@@ -134,7 +134,7 @@ func (gs *groupRegistry) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequ
 		return
 	}
 	for _, q := range req.GetQueues() {
-		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.queueLocks[key].owner == req.GetClientId() {
+		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.queueLocks[key].ownerID == req.GetClientId() {
 			delete(g.queueLocks, key)
 		}
 	}
@@ -165,13 +165,13 @@ func (gs *groupRegistry) hasQueueLocks(name string) bool {
 func (gs *groupRegistry) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g, since := gs.byName[req.GetGroup()], b.coordinatorStopAt.Load()
+	g, since := gs.byName[req.GetGroup()], b.coordinatorStoppingSince.Load()
 	if g == nil || since == nil || now.Sub(*since) >= localRenewalWindow || !req.GetRenewal() || req.GetUnlock() {
 		return false
 	}
 	for _, q := range req.GetQueues() {
 		held := g.queueLocks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
-		if held.owner != req.GetClientId() || held.address != req.GetAddress() ||
+		if held.ownerID != req.GetClientId() || held.address != req.GetAddress() ||
 			now.Sub(held.renewedAt) >= maxLocalRenewalAge {
 			return false
 		}

@@ -110,7 +110,7 @@ func (b *Broker) takeProgressReports() (all []*configsyncv1.QueueProgress) {
 func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProgress) error {
 	for part := range slices.Chunk(all, progressBatch) {
 		news := &configsyncv1.RelayPullersRequest_Progress{Progress: &configsyncv1.PullerProgress{Queues: part}}
-		if err := stream.Send(&relayRequest{News: news}); err != nil {
+		if err := stream.Send(&coordinatorMsg{News: news}); err != nil {
 			return err
 		}
 	}

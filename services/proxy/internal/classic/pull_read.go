@@ -65,14 +65,14 @@ func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room nod
 	if err != nil {
 		return node.ReadResult{}, err
 	}
-	ctx, from := p.conn.server.pullContext(), p.broker.DataPath.Consumer
+	ctx, from := p.conn.server.pullContext(), p.broker.DataPath.ConsumeClient
 	if err := p.reserveMemory(ctx); err != nil {
 		return node.ReadResult{}, err
 	}
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
 		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.ReadResult, error) {
-			return p.authorizeRecords(from.Scan(ctx, by, req, room))
+			return p.authorizeRecords(from.ReadUnbuffered(ctx, by, req, room))
 		})
 	case p.prefetched != nil && p.prefetched.key == key:
 		return p.authorizeRecords(p.prefetched.records, p.prefetched.err)

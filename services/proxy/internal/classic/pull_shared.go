@@ -78,7 +78,7 @@ func (r *wakeRound) startReads(answers *answerFlusher) {
 		b.server.runPullOnWorker(func() {
 			var answers answerFlusher
 			defer answers.flush()
-			j.records, j.err = b.DataPath.Scan(ctx, j.servingCoordinator, j.req, node.Padding{})
+			j.records, j.err = b.DataPath.ReadUnbuffered(ctx, j.servingCoordinator, j.req, node.Padding{})
 			j.resumePulls(&answers)
 		})
 	}

@@ -33,7 +33,7 @@ func (gs *groupRegistry) coordinatorStreamClosed(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	delete(gs.unreportedGroups, b)
-	for _, r := range gs.rosters[b] {
+	for _, r := range gs.memberRosters[b] {
 		if r.streamEndedAt.IsZero() {
 			r.streamEndedAt = time.Now()
 		}
@@ -53,7 +53,7 @@ func (gs *groupRegistry) takeMemberReports(b *Broker) (reports []*configsyncv1.P
 	for name := range gs.unreportedGroups[b] {
 		if g := gs.byName[name]; g != nil {
 			report := g.buildMemberReport(b, time.Now())
-			report.Locks = withoutReassignedLocks(report.GetLocks(), gs.rosters[b][name])
+			report.Locks = withoutReassignedLocks(report.GetLocks(), gs.memberRosters[b][name])
 			reports = append(reports, report)
 		} else {
 			reports = append(reports, &configsyncv1.PullerReport{Group: name, Closed: true})
@@ -100,9 +100,9 @@ func (g *group) buildMemberReport(b *Broker, now time.Time) *configsyncv1.Puller
 	}
 	report.Served = v.admitsClassicConsumers
 	for q, held := range g.queueLocks {
-		if age := now.Sub(held.renewedAt); q.broker == b && age < lockLifetime && b.coordinatorAcceptsID(held.owner) {
+		if age := now.Sub(held.renewedAt); q.broker == b && age < lockLifetime && b.coordinatorAcceptsID(held.ownerID) {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
-				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
+				ClientId: held.ownerID, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
 				Address: held.address,
 			})
 		}

@@ -87,10 +87,10 @@ func (gs *groupRegistry) applyRoster(b *Broker, news *configsyncv1.PullerRoster)
 	defer gs.mu.Unlock()
 	name := news.GetGroup()
 	if len(news.GetMembers())+len(news.GetProxies())+len(news.GetTopics()) == 0 {
-		delete(gs.rosters[b], name)
+		delete(gs.memberRosters[b], name)
 		return
 	}
-	gs.rosters[b][name] = &groupRoster{
+	gs.memberRosters[b][name] = &groupRoster{
 		PullerRoster: news, receivedAt: time.Now(), commonFilterCache: map[string]*subscription{},
 	}
 	if g := gs.byName[name]; g != nil {
@@ -108,9 +108,9 @@ func (gs *groupRegistry) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(gs.rosters[b],
+	maps.DeleteFunc(gs.memberRosters[b],
 		func(_ string, r *groupRoster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
-	for _, r := range gs.rosters[b] {
+	for _, r := range gs.memberRosters[b] {
 		kept = append(kept, r.withAbsenceTimes(now))
 	}
 	return kept
@@ -121,7 +121,7 @@ func (gs *groupRegistry) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.
 func (gs *groupRegistry) rosterOf(name string) (found *groupRoster, from *Broker) {
 	found = noRoster
 	for _, b := range gs.brokers {
-		switch r := gs.rosters[b][name]; {
+		switch r := gs.memberRosters[b][name]; {
 		case r == nil:
 		case r.streamEndedAt.IsZero():
 			return r, b

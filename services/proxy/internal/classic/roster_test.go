@@ -22,7 +22,7 @@ func movedPull() (*pull, *groupRoster) {
 	return &pull{
 		groupQueue: groupQueue{b, "G", queue{"T", 0}}, conn: &conn{server: &Server{groups: gs}},
 		request: &Request{Command: &frame.Command{Language: frame.Go}},
-	}, gs.rosters[b]["G"]
+	}, gs.memberRosters[b]["G"]
 }
 
 func TestAPullWaitsIfTheRosterMayLackItsFilter(t *testing.T) {

@@ -117,7 +117,7 @@ func (c *conn) Tried(tries []*node.Try) {
 	mustWrite := false
 	for _, try := range tries {
 		x := try.CallerData.(*pendingSend) //nolint:errcheck // beginSend has set it.
-		if !try.Confirmed() {
+		if !try.EndedWithPutOK() {
 			c.server.workers.run(func() { x.runSteps(x.store) })
 			continue
 		}

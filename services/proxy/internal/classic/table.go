@@ -105,7 +105,7 @@ func (s *Server) ConsumerRequestTypes() []RequestType {
 			Right: pullRight, About: "pull, with long polling",
 		},
 		{
-			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: s.queryOffset, codeForError: successWithoutOffset,
+			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: s.queryOffset, codeForError: offsetQueryErrorCode,
 			Right: OnGroupAndTopic(SubOrGet, "consumerGroup"), About: "get a consumer group's offset",
 		},
 		{
@@ -135,7 +135,7 @@ func (s *Server) ConsumerRequestTypes() []RequestType {
 			About: "retry a message later, or make it a dead letter",
 		},
 		{
-			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", Handler: s.listMembers, codeForError: noAnswerForGoClient,
+			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", Handler: s.listMembers, codeForError: codeOrNoAnswerForGo,
 			Right: OnGroup(SubOrGet, "consumerGroup"),
 			About: "list a consumer group's members on all proxies",
 		},
@@ -192,7 +192,7 @@ func (k *RequestType) errorAnswer(r *Request, err error) Answer {
 	if k.codeForError != nil {
 		a.Code = k.codeForError(r, err)
 	}
-	if a.Code == success && r.Language == frame.CPP { // see successWithoutOffset
+	if a.Code == success && r.Language == frame.CPP { // see offsetQueryErrorCode
 		a.Fields = offsetAnswer(cppUnknownOffset).Fields
 	}
 	return a

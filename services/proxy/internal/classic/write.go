@@ -102,10 +102,10 @@ func (c *conn) pushRequest(
 	}
 	if to != nil {
 		header.Flag = 0
-		if c.pendingAnswers == nil {
-			c.pendingAnswers = map[int32]chan relayedFrame{}
+		if c.awaitedClientAnswers == nil {
+			c.awaitedClientAnswers = map[int32]chan relayedFrame{}
 		}
-		c.pendingAnswers[c.lastOpaque] = to
+		c.awaitedClientAnswers[c.lastOpaque] = to
 	}
 	if c.queueFrame(header, body) {
 		go c.write()

@@ -66,7 +66,7 @@ func TestReadsThatWaitHoldUpNoProducer(t *testing.T) {
 	defer cancel()
 	b := c.brokers[0]
 	reader.Go(func() {
-		_, _ = b.DataPath.Scan(ctx, new(coordinator.Serving), new(storagev1.GetRequest), node.Padding{})
+		_, _ = b.DataPath.ReadUnbuffered(ctx, new(coordinator.Serving), new(storagev1.GetRequest), node.Padding{})
 	})
 	select {
 	case <-storage.reading:

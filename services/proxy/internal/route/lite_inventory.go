@@ -56,7 +56,7 @@ type liteInventory struct {
 	litehome.Inventory
 	began          time.Time
 	parentSnapshot Topic // It has the queue counts at the time of the inventory.
-	// displacedFlagSaved says that the other broker groups have once saved HasDisplacedNames. Another proxy may change
+	// displacedFlagSaved says that the other broker groups have once saved HasNamesHashedElsewhere. Another proxy may change
 	// it.
 	displacedFlagSaved bool
 }
@@ -154,8 +154,8 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 	case !b.Up() && !taken:
 		return nil
 	case !b.Up():
-		if !last.HasDisplacedNames && queueLayoutOf(last.parentSnapshot) != queueLayoutOf(t) { // Hashes may move.
-			last.HasDisplacedNames, last.displacedFlagSaved = true, false
+		if !last.HasNamesHashedElsewhere && queueLayoutOf(last.parentSnapshot) != queueLayoutOf(t) { // Hashes may move.
+			last.HasNamesHashedElsewhere, last.displacedFlagSaved = true, false
 		}
 	case last.needsRefresh(layoutAge, now):
 		last = liteInventory{began: now, parentSnapshot: t}
@@ -165,7 +165,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		c.liteParents.setInventory(name, b, last)
 	}
 	if !last.displacedFlagSaved {
-		last.displacedFlagSaved, err = b.saveDisplacedFlag(ctx, t, last.HasDisplacedNames)
+		last.displacedFlagSaved, err = b.saveDisplacedFlag(ctx, t, last.HasNamesHashedElsewhere)
 		c.liteParents.setInventory(name, b, last)
 	}
 	return err

@@ -36,7 +36,7 @@ func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 	if st, err := admin.Status(ctx); err == nil {
 		b.health.lastMaster.Store(&MasterInfo{
 			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
-			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutesTag(st.GetEpochs()[0].GetId()),
+			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.IDHasSharedRoutesTag(st.GetEpochs()[0].GetId()),
 		})
 	}
 }

@@ -117,7 +117,7 @@ func (s *sendSession) appendFrame(frame *sendgroup.Frame, decoder *sendgroup.Dec
 	if err != nil {
 		return err
 	}
-	if count, number := sendgroup.PeekHeader(encoded); count > sendgroup.MaxMessages {
+	if count, number := sendgroup.PeekCountAndFirstSend(encoded); count > sendgroup.MaxMessages {
 		if count > s.service.MaxBatch { // It is not decoded, as that would take the memory that the limit saves.
 			err = errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
 			s.answer([]sendgroup.Outcome{{SendNumber: number, Err: err}})

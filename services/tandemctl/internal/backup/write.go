@@ -119,7 +119,7 @@ func (s Source) manifest(ctx context.Context, before *client.NodeStatus, began t
 	m := &Manifest{
 		Format: format, Cluster: master.GetCluster(), Broker: master.GetBrokerName(),
 		Time: began.UTC().Truncate(time.Second), FileSize: master.GetFileSize(),
-		SharedRoutes: epochs.HasSharedRoutesTag(master.GetLogId()),
+		SharedRoutes: epochs.IDHasSharedRoutesTag(master.GetLogId()),
 	}
 	// A confirmed put may be ahead of the queues, and only their end is sure to be the end of a record.
 	node, err := s.await(ctx, before, max(master.GetWatermarks().GetReadableOffset(),

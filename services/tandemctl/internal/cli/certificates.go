@@ -21,7 +21,7 @@ func (p page) certificates(owner string, expiring []*clusterv1.ExpiringCertifica
 // warnOfOwnCertificates reports the operator's own files, of which no node knows.
 func (a *app) warnOfOwnCertificates() {
 	own := certwatch.Open(certwatch.FilesOf(a.clusterOptions().TLS))
-	a.page(a.errOut, time.Now()).certificates("tandemctl: ", own.Expiring())
+	a.page(a.errOut, time.Now()).certificates("tandemctl: ", own.ExpiringCerts())
 }
 
 // watchConsoleCertificates logs the expiring certificates of the console until ctx ends.

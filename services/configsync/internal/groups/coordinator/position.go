@@ -250,14 +250,14 @@ func (s *session) recordVerdict(
 
 // loadFollowedReset completes a situation with who has followed the group's last reset.
 func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *position.Situation) {
-	if !now.Group.WasReset() {
+	if !now.Group.WasEverReset() {
 		return
 	}
 	followed := func(client string) bool {
 		return s.groupMeta.Broadcasters.HasFollowedReset(q.key(), client, now.Group.ResetID())
 	}
 	succeeds := func(client string) bool {
-		return now.ReplacesBroadcaster(report, s.groupMeta.Delivered.Get(q.key(), client))
+		return now.MayBeSameBroadcaster(report, s.groupMeta.Delivered.Get(q.key(), client))
 	}
 	now.HasFollowedReset = followed(report.BroadcasterID) || !report.Validated.Known &&
 		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.ResetEpoch,
@@ -276,7 +276,7 @@ func (s *session) loadConsumerState(
 		UnnamedBroadcaster: s.groupMeta.Broadcasters.Get(q.key(), ""),
 		Delivered:          s.groupMeta.Delivered.Get(q.key(), report.BroadcasterID),
 		UnnamedDelivered:   s.groupMeta.Delivered.Get(q.key(), ""),
-		SharedRewinds:      s.groupMeta.Broadcasters.Get(q.key(), report.SharedStateKey()),
+		AllMembersRewinds:  s.groupMeta.Broadcasters.Get(q.key(), report.SharedStateKey()),
 		SharedDelivered:    s.groupMeta.Delivered.Get(q.key(), report.SharedStateKey()),
 	}
 	for _, logOffset := range now.LogEndsOfLostRanges(report) {
@@ -388,7 +388,7 @@ func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.Boun
 // groupPosition returns a group's offset in a queue with the record of its last reset.
 func (s *session) groupPosition(ctx context.Context, q groupQueue, at entry.QueueOffset) position.GroupPosition {
 	group := position.GroupPosition{Offset: at.Offset, ResetEpoch: at.ResetEpoch}
-	if !group.WasReset() {
+	if !group.WasEverReset() {
 		return group
 	}
 	group.LastReset = s.owner.lastResetRecord(ctx, q, group.ResetEpoch)

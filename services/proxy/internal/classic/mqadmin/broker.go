@@ -121,8 +121,8 @@ func addTrafficStats(ctx context.Context, b *broker, table map[string]string) er
 	return nil
 }
 
-// brokerAndMasterStatus returns the broker group that a request means, and the status of its master.
-func brokerAndMasterStatus(ctx context.Context, r *request) (*broker, *client.NodeStatus, error) {
+// targetAndItsMasterStatus returns the broker group that a request means, and the status of its master.
+func targetAndItsMasterStatus(ctx context.Context, r *request) (*broker, *client.NodeStatus, error) {
 	b := r.Broker()
 	if r.Err != nil {
 		return nil, nil, r.Err
@@ -133,7 +133,7 @@ func brokerAndMasterStatus(ctx context.Context, r *request) (*broker, *client.No
 
 // haStatus lists the slaves that are connected to the master.
 func (h *Handlers) haStatus(ctx context.Context, r *request) (answer, error) {
-	_, st, err := brokerAndMasterStatus(ctx, r)
+	_, st, err := targetAndItsMasterStatus(ctx, r)
 	if err != nil {
 		return answer{}, err
 	}

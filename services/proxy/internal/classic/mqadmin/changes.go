@@ -177,19 +177,19 @@ func (d *groupData) toConfig() (g *config.Group, fields []string) {
 func (d *groupData) refuseUnsupported(before *config.Group) error {
 	const noEffect = "would have no effect: "
 	switch {
-	case isNewValue(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
+	case isChangeToNonDefault(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
 		return errdefs.Invalid("notifyConsumerIdsChangedEnable", noEffect+"members are always notified").
 			WithRemedy("leave it true")
-	case isNewValue(d.BrokerID, 0, before.GetBrokerId(), before != nil):
+	case isChangeToNonDefault(d.BrokerID, 0, before.GetBrokerId(), before != nil):
 		return errdefs.Invalid("brokerId", noEffect+"the proxy chooses the node to read from").WithRemedy("leave it at 0")
-	case isNewValue(d.GroupSysFlag, 0, before.GetGroupSysFlag(), before != nil):
+	case isChangeToNonDefault(d.GroupSysFlag, 0, before.GetGroupSysFlag(), before != nil):
 		return errdefs.Invalid("groupSysFlag", noEffect+"no such flag is known").WithRemedy("leave it at 0")
 	}
 	return nil
 }
 
-// isNewValue reports whether a tool has sent a value that differs from both the default and the group's value.
-func isNewValue[T comparable](sent *T, standard, has T, exists bool) bool {
+// isChangeToNonDefault reports whether a tool has sent a value that differs from both the default and the group's value.
+func isChangeToNonDefault[T comparable](sent *T, standard, has T, exists bool) bool {
 	return sent != nil && *sent != standard && (!exists || *sent != has)
 }
 

@@ -16,7 +16,7 @@ import (
 
 // brokerConfig answers with the RocketMQ settings whose values the proxy knows.
 func (h *Handlers) brokerConfig(ctx context.Context, r *request) (answer, error) {
-	b, st, err := brokerAndMasterStatus(ctx, r)
+	b, st, err := targetAndItsMasterStatus(ctx, r)
 	if err != nil {
 		return answer{}, err
 	}
