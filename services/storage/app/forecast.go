@@ -25,7 +25,7 @@ func (a *app) forecastDisk(ctx context.Context) {
 		first, end := a.log.FirstOffset(), a.log.End()
 		trend.Add(end, used-own)
 		if a.cleaner != nil {
-			trend.RecordHold(a.cleaner.State().HoldReason)
+			trend.RecordHoldReason(a.cleaner.State().HoldReason)
 		}
 		in, rate := trend.ForecastDiskFull(a.workingPolicy(), retention.DiskUsage{
 			Free: free, Preallocated: max(own-(end-first), 0), LogLength: end - first, FileSize: a.log.FileSize(),

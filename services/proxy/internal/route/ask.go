@@ -56,7 +56,7 @@ func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness
 	return found
 }
 
-// findTopicEntries returns the entries of a topic in all broker groups. The arguments are as for Cluster.findTopicFor.
+// findTopicEntries returns the entries of a topic in all broker groups. The arguments are as for Cluster.findTopicAt.
 func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredFreshness, only *Broker) []brokerTopic {
 	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) {
 		return b.findTopic(ctx, name, c.freshnessForTarget(b, f, only)), nil
@@ -64,10 +64,10 @@ func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredF
 	return all
 }
 
-// freshnessForTarget is like freshnessAt, for a request that only one broker group will serve. Such a request does not
+// freshnessForTarget is like requiredFreshnessAt, for a request that only one broker group will serve. Such a request does not
 // wait for another broker group that has answered before.
 func (c *Cluster) freshnessForTarget(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
-	if f = c.freshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
+	if f = c.requiredFreshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
 		return cachedOrFirstLookup
 	}
 	return f

@@ -97,7 +97,7 @@ func (c *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
 
 // TopicAt is Topic for a request to one broker group. What the other groups have of the topic may be older.
 func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, error) {
-	return c.findTopicFor(ctx, name, recentlyCached, b)
+	return c.findTopicAt(ctx, name, recentlyCached, b)
 }
 
 // TopicForRoute returns a topic as CompleteOrderedRoute does, and creates it if the options say so and the caller in ctx may.
@@ -154,11 +154,11 @@ func isRetryOrDLQ(topic string) bool {
 }
 
 func (c *Cluster) findTopic(ctx context.Context, name string, f requiredFreshness) (Topic, error) {
-	return c.findTopicFor(ctx, name, f, nil)
+	return c.findTopicAt(ctx, name, f, nil)
 }
 
-// findTopicFor looks a topic up in all broker groups. only is the group that will serve the request, or nil if any may.
-func (c *Cluster) findTopicFor(ctx context.Context, name string, f requiredFreshness, only *Broker) (Topic, error) {
+// findTopicAt looks a topic up in all broker groups. only is the group that will serve the request, or nil if any may.
+func (c *Cluster) findTopicAt(ctx context.Context, name string, f requiredFreshness, only *Broker) (Topic, error) {
 	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error       // It has an entry for each of t.unanswered.
 	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
@@ -227,9 +227,9 @@ func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []erro
 	return unknown
 }
 
-// freshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down while
+// requiredFreshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down while
 // others serve.
-func (c *Cluster) freshnessAt(b *Broker, f requiredFreshness) requiredFreshness {
+func (c *Cluster) requiredFreshnessAt(b *Broker, f requiredFreshness) requiredFreshness {
 	if f != alwaysFresh && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
 		return cachedOnly
 	}
@@ -250,7 +250,7 @@ func (c *Cluster) ConsumerGroup(ctx context.Context, name string) (*config.Group
 	for _, f := range []requiredFreshness{freshIfQuick, alwaysFresh} {
 		unknown = nil
 		groups, errs := AskAll(c.brokers, func(b *Broker) (*config.Group, error) {
-			return b.groupCache.get(ctx, name, c.freshnessAt(b, f))
+			return b.groupCache.get(ctx, name, c.requiredFreshnessAt(b, f))
 		})
 		for i, b := range c.brokers {
 			if groups[i] != nil {

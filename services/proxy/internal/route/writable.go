@@ -33,8 +33,8 @@ func (t Topic) CanSendElsewhere(b *Broker) bool {
 // AutoCreateTemplate returns the topic whose route classic producers take for one that does not exist yet.
 func (c *Cluster) AutoCreateTemplate(ctx context.Context, e *config.Topic) Topic {
 	datas, _ := AskAll(c.brokers, func(b *Broker) (QueueData, error) {
-		closed := b.getRestriction(ctx, c.freshnessAt(b, freshIfQuick))
-		closed.writeWiped = closed.writeWiped || c.isBrokerRetiring(ctx, b, c.freshnessAt(b, freshIfQuick))
+		closed := b.getRestriction(ctx, c.requiredFreshnessAt(b, freshIfQuick))
+		closed.writeWiped = closed.writeWiped || c.isBrokerRetiring(ctx, b, c.requiredFreshnessAt(b, freshIfQuick))
 		return queueDataOf(b, e, closed), nil
 	})
 	return Topic{Name: rocketmq.TopicAutoCreate, QueueDatas: datas}

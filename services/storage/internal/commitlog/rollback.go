@@ -44,7 +44,7 @@ func (l *Log) Rollback(to, epoch, keep int64) (Kept, error) {
 	if err := l.flush(); err != nil {
 		return Kept{}, err
 	}
-	if err := truncation.Save(l.fsys, l.root, l.queue, k); err != nil {
+	if err := truncation.SavePartialFile(l.fsys, l.root, l.queue, k); err != nil {
 		return Kept{}, err
 	}
 	l.kept = &k

@@ -50,7 +50,7 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	}
 	req := promiseToWire(r)
 	if !r.ToOtherSite {
-		req.TablesNote, req.SaveNote = exchangeVersions(p.Versions, nil), r.SaveTableVersion
+		req.TablesNote, req.SaveNote = exchangeVersions(p.Versions, nil), r.MustSaveTableVersion
 	}
 	resp, err := p.callPromise(ctx, addr, conn, req)
 	if err != nil {
@@ -59,7 +59,7 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	if !r.ToOtherSite || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
 		exchangeVersions(p.Versions, resp.GetTablesNote())
 	}
-	if r.SaveTableVersion && !hasAdopted(resp.GetTablesNote(), req.GetTablesNote()) {
+	if r.MustSaveTableVersion && !hasAdopted(resp.GetTablesNote(), req.GetTablesNote()) {
 		return epoch.PeerState{}, mastership.ErrVersionNotReplicated
 	}
 	return stateFromWire(resp)

@@ -25,8 +25,8 @@ const (
 // UsageTrend is how the use of a disk has grown. Its zero value has no samples.
 type UsageTrend struct {
 	samples []usageSample
-	// archiveWaitSamples counts the newest samples in a row at which files have waited for the archive.
-	archiveWaitSamples int
+	// archiveWaitStreak counts the newest samples in a row at which files have waited for the archive.
+	archiveWaitStreak int
 }
 
 // usageSample is the end of the log, which removals do not lower, and the bytes of all other files on the disk.
@@ -37,10 +37,10 @@ func (t *UsageTrend) Add(end, others int64) {
 	t.samples = append(t.samples[max(0, len(t.samples)+1-maxSamples):], usageSample{end, others})
 }
 
-// RecordHold records why due files have stayed at the newest sample, or "" if none has.
-func (t *UsageTrend) RecordHold(reason string) {
-	if t.archiveWaitSamples++; reason != ReasonArchiveLacks {
-		t.archiveWaitSamples = 0
+// RecordHoldReason records why due files have stayed at the newest sample, or "" if none has.
+func (t *UsageTrend) RecordHoldReason(reason string) {
+	if t.archiveWaitStreak++; reason != ReasonArchiveLacks {
+		t.archiveWaitStreak = 0
 	}
 }
 
@@ -73,7 +73,7 @@ type DiskUsage struct {
 // fills. The rate is 0 if that is not within the hour. The policy does not count while files wait for the archive: only
 // a nearly full disk removes them, and their messages are then lost to a restore.
 func (t *UsageTrend) ForecastDiskFull(p Policy, d DiskUsage) (in time.Duration, rate int64) {
-	if t.archiveWaitSamples > 1 { // a single sample may have met a node that was just looking into the archive
+	if t.archiveWaitStreak > 1 { // a single sample may have met a node that was just looking into the archive
 		p = Policy{}
 	}
 	room := d.Preallocated + d.Free - d.Free%d.FileSize // the log grows only by whole files

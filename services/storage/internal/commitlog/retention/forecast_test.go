@@ -64,7 +64,7 @@ func TestForecastDoesNotCountOnFilesThatWaitForTheArchive(t *testing.T) {
 		reason string
 		fills  bool
 	}{{"", false}, {ReasonArchiveLacks, false}, {ReasonArchiveLacks, true}, {ReasonArchiveLacks, true}, {"", false}} {
-		trend.RecordHold(step.reason)
+		trend.RecordHoldReason(step.reason)
 		_, rate := trend.ForecastDiskFull(Policy{MaxSize: 512 * mib},
 			DiskUsage{Free: 512 * mib, LogLength: 512 * mib, FileSize: 64 * mib})
 		if rate > 0 != step.fills {

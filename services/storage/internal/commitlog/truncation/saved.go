@@ -137,9 +137,9 @@ func CheckRollbackLimit(fsys vfs.FS, root string, k SavedRange, limit int64) err
 	return nil
 }
 
-// Save copies, durably, what Apply cannot move into the range's folder: the part of a file whose beginning stays. When
+// SavePartialFile copies, durably, what Apply cannot move into the range's folder: the part of a file whose beginning stays. When
 // it fails it removes the folder that it made.
-func Save(fsys vfs.FS, root string, q *mappedfile.Queue, k SavedRange) error {
+func SavePartialFile(fsys vfs.FS, root string, q *mappedfile.Queue, k SavedRange) error {
 	err := k.copyPart(fsys, root, q)
 	if err == nil {
 		return nil

@@ -159,8 +159,8 @@ func (s *Set) takeDirty() pendingSyncs {
 	s.dirty = s.dirty[:0]
 	seen := map[string]bool{}
 	for _, q := range s.all() {
-		if files := q.files.ActiveRange; q.files.WasUnpacked {
-			w.files, q.files.WasUnpacked = append(w.files, fileSync{q, files, files.Lo, files.Hi}), false
+		if files := q.files.ActiveRange; q.files.NewlyUnpacked {
+			w.files, q.files.NewlyUnpacked = append(w.files, fileSync{q, files, files.Lo, files.Hi}), false
 		}
 		if !q.files.DirChanged {
 			continue

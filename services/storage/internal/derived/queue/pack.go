@@ -181,7 +181,7 @@ func (s *Set) packedQueues() (
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	for _, q := range s.all() {
-		if s.err != nil || s.dropPending || q.files.WasUnpacked {
+		if s.err != nil || s.dropPending || q.files.NewlyUnpacked {
 			return nil, nil, nil, -1
 		}
 		if e := q.files.Packed(); e != nil {

@@ -52,8 +52,8 @@ func (l Lineage) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText wrote; ErrBadLineage names the line.
 func (l *Lineage) UnmarshalText(text []byte) error {
 	lines := strings.Split(string(bytes.TrimSuffix(text, []byte("\n"))), "\n")
-	p := lineageParser{keys: lineageKeys[:keyCountByVersion[lines[0]]]}
-	if len(p.keys) == 0 {
+	p := lineageParser{expectedKeys: lineageKeys[:keyCountByVersion[lines[0]]]}
+	if len(p.expectedKeys) == 0 {
 		return ErrBadLineage.With("line", 1).WithRemedy("the file is of another version: run the version that wrote it")
 	}
 	for i, line := range lines[1:] {
@@ -75,10 +75,10 @@ var lineageKeys = [...]string{
 }
 
 type lineageParser struct {
-	lineage   Lineage
-	keys      []string // the keys that the file's version has
-	linesRead int      // lines read
-	done      bool
+	lineage      Lineage
+	expectedKeys []string // the keys that the file's version has
+	keysRead     int      // lines read
+	done         bool
 }
 
 func (p *lineageParser) parseLine(s string) error {
@@ -86,11 +86,11 @@ func (p *lineageParser) parseLine(s string) error {
 	switch {
 	case p.done:
 		return fmt.Errorf("%q behind the end", s)
-	case p.linesRead < len(p.keys):
-		if key != p.keys[p.linesRead] {
-			return fmt.Errorf("%q where %q belongs", key, p.keys[p.linesRead])
+	case p.keysRead < len(p.expectedKeys):
+		if key != p.expectedKeys[p.keysRead] {
+			return fmt.Errorf("%q where %q belongs", key, p.expectedKeys[p.keysRead])
 		}
-		p.linesRead++
+		p.keysRead++
 		return p.parseField(key, rest)
 	case s == "end":
 		p.done = true

@@ -39,14 +39,14 @@ type ConfigSyncStatus struct {
 	LeaderlessEpoch int64
 	// TablesBehind says that the node lacks changes of topics, groups, offsets or accounts that a leader has had.
 	TablesBehind bool
-	// TablesUnknown says that the node has led without a follower and has not answered since the storage's start, so it may have
+	// MayHaveUncopiedTables says that the node has led without a follower and has not answered since the storage's start, so it may have
 	// changes that no other node has.
-	TablesUnknown bool
+	MayHaveUncopiedTables bool
 }
 
 // lacksTables reports whether the config sync node of a slave may lack changes that the master's has had.
 func lacksTables(slave Ballot, own ConfigSyncStatus) bool {
-	return slave.TablesBehind || own.TablesUnknown || !slave.Tables.covers(own.SettledTables)
+	return slave.TablesBehind || own.MayHaveUncopiedTables || !slave.Tables.covers(own.SettledTables)
 }
 
 // ConfigSyncProbe is the result of asking a config sync node for its status. The zero value is no answer.
@@ -76,7 +76,7 @@ const (
 type ConfigSyncWatch struct {
 	timeout time.Duration
 	rules   disabledRules
-	state   ConfigSyncStatus
+	status  ConfigSyncStatus
 
 	writableEpoch                              int64
 	canLeadSince, silentSince, notLeadingSince time.Time // Each is zero while its condition does not hold.
@@ -90,16 +90,16 @@ type ConfigSyncWatch struct {
 
 // NewConfigSyncWatch makes a watch; timeout is ha.configSyncTimeout.
 func NewConfigSyncWatch(timeout time.Duration) *ConfigSyncWatch {
-	return &ConfigSyncWatch{timeout: timeout, state: ConfigSyncStatus{State: SyncDown}}
+	return &ConfigSyncWatch{timeout: timeout, status: ConfigSyncStatus{State: SyncDown}}
 }
 
-// State returns the result of the probes so far.
-func (w *ConfigSyncWatch) State() ConfigSyncStatus { return w.state }
+// Status returns the result of the probes so far.
+func (w *ConfigSyncWatch) Status() ConfigSyncStatus { return w.status }
 
 // Observe records a probe. epoch is the epoch in which the storage takes puts, or 0.
 func (w *ConfigSyncWatch) Observe(now time.Time, epoch int64, p ConfigSyncProbe) {
 	if epoch != w.writableEpoch {
-		w.writableEpoch, w.silentSince, w.notLeadingSince, w.state.LeaderlessEpoch = epoch, time.Time{}, time.Time{}, 0
+		w.writableEpoch, w.silentSince, w.notLeadingSince, w.status.LeaderlessEpoch = epoch, time.Time{}, time.Time{}, 0
 	}
 	if p.Answered {
 		w.recordAnswer(now, p)
@@ -111,21 +111,21 @@ func (w *ConfigSyncWatch) Observe(now time.Time, epoch int64, p ConfigSyncProbe)
 	idle := hasHeldFor(&w.notLeadingSince, epoch > 0 && !p.ServesConsumers, now, 2*w.timeout)
 	switch {
 	case p.ServesConsumers:
-		w.state.LeaderlessEpoch = 0
-	case w.state.LeaderlessEpoch != 0 && p.Answered && !idle: // The node is back in time after all.
-		w.state.LeaderlessEpoch = 0
-	case w.state.LeaderlessEpoch == 0 && (silent || idle):
-		w.state.LeaderlessEpoch = epoch
+		w.status.LeaderlessEpoch = 0
+	case w.status.LeaderlessEpoch != 0 && p.Answered && !idle: // The node is back in time after all.
+		w.status.LeaderlessEpoch = 0
+	case w.status.LeaderlessEpoch == 0 && (silent || idle):
+		w.status.LeaderlessEpoch = epoch
 		w.leaderlessEpochCount++
 	}
 	w.failedToLead = w.failedToLead || idle && p.Answered && (!p.CanLead || now.Sub(w.canLeadSince) >= w.timeout)
 	switch {
 	case !p.CanLead || w.failedToLead && w.rules.enabled(ruleSyncFutile):
-		w.state.State = SyncDown
+		w.status.State = SyncDown
 	case steady:
-		w.state.State = SyncSteady
+		w.status.State = SyncSteady
 	default:
-		w.state.State = SyncUp
+		w.status.State = SyncUp
 	}
 }
 
@@ -137,9 +137,9 @@ func (w *ConfigSyncWatch) recordAnswer(now time.Time, p ConfigSyncProbe) {
 	if p.ServesConsumers || p.FollowsLeader {
 		w.leaderlessEpochCount, w.failedToLead = 0, false
 	}
-	w.state.Tables = p.Tables
+	w.status.Tables = p.Tables
 	if now.Sub(w.tablesSampledAt) >= SettleTime {
-		w.state.SettledTables, w.nextSettledTables, w.tablesSampledAt = w.nextSettledTables, p.Tables, now
+		w.status.SettledTables, w.nextSettledTables, w.tablesSampledAt = w.nextSettledTables, p.Tables, now
 	}
 }
 

@@ -355,7 +355,7 @@ func TestDecideDrain(t *testing.T) {
 		"not writable":       {l, false, keyOf(3, 3), ReasonNotWritableMaster},
 		"a slave":            {slave, true, keyOf(3, 3), ReasonNotWritableMaster},
 	} {
-		reason, remedy := DecideDrain(tc.l, tc.writable, DrainRequest{Epoch: tc.key})
+		reason, remedy := DrainRefusal(tc.l, tc.writable, DrainRequest{Epoch: tc.key})
 		if reason != tc.want || (reason == "") != (remedy == "") {
 			t.Errorf("%s: %q, %q", name, reason, remedy)
 		}

@@ -23,7 +23,7 @@
 //	   │  ▼                                                   ▼
 //	   └─ promoted ◀──────────────── slave ◀──────────────────┘ demoted
 //
-// The deciding functions: DecideLead (may this node be master), DecideDrain (does it hand over), DecidePromise (may the
+// The deciding functions: DecideLead (may this node be master), DrainRefusal (does it hand over), DecidePromise (may the
 // caller be), DecideFollow (the upstream's side of a Follow), DecideFollowPlan (the slave's),
 // DecideFollowWithoutPromise (a node that has forgotten what it promised), AfterPeerPoll (what a master learns from its
 // peers), Outranked, and ReadableEnd. They return data: the Lineage to save first, and what to do after that.
@@ -45,7 +45,7 @@
 // Time decides who tries to be master, and when. Promises decide who may be.
 //
 //	      no master serves for the timeout,            a quorum has promised, and
-//	      and a quorum votes (DecideCandidacy)         it has their best log (DecideElected)
+//	      and a quorum votes (DecideCandidacy)         it has their best log (DecideCandidateStep)
 //	slave ───────────────────────────────▶ candidate ──────────────────────────────────────▶ writable master
 //	  ▲                                        │                                                    │
 //	  └────── OnElectionLost, OnPromised ──────┴────────────── OnOutranked, OnPromised ─────────────┘

@@ -16,10 +16,10 @@ type DrainRequest struct {
 	Epoch epochs.Key
 }
 
-// DecideDrain returns why a node does not hold its puts back for the caller, or "" if it is the writable master of the
+// DrainRefusal returns why a node does not hold its puts back for the caller, or "" if it is the writable master of the
 // epoch that the caller follows. Safety does not depend on draining: if a master takes puts again too early, its log
 // ranks best, and its successor copies it.
-func DecideDrain(l Lineage, writable bool, r DrainRequest) (reason, remedy string) {
+func DrainRefusal(l Lineage, writable bool, r DrainRequest) (reason, remedy string) {
 	switch {
 	case !l.Role.IsMaster() || !writable:
 		return ReasonNotWritableMaster, "promote again: this node is not the writable master any more"

@@ -172,7 +172,7 @@ func (e *Elector) Successors(s LocalState) (peers []int) {
 	return peers
 }
 
-// LeadFacts returns what DecideElected needs, except for ProposedEpoch and Peers.
+// LeadFacts returns what DecideCandidateStep needs, except for ProposedEpoch and Peers.
 func (e *Elector) LeadFacts(s LocalState) LeadFacts {
 	return LeadFacts{
 		Lineage: s.Lineage, End: s.End, SyncMaster: true, NumNodes: len(e.peers) + 1, RequiredSlaves: e.RequiredSlaves,
@@ -180,8 +180,8 @@ func (e *Elector) LeadFacts(s LocalState) LeadFacts {
 	}
 }
 
-// hasQuorum reports whether this node could be elected by these peers.
-func (e *Elector) hasQuorum(s LocalState, voters []PeerState) bool {
+// isQuorum reports whether this node could be elected by these peers.
+func (e *Elector) isQuorum(s LocalState, voters []PeerState) bool {
 	state := e.LeadFacts(s)
 	state.Peers = voters
 	_, waits := e.rules.waitForQuorum(state)
@@ -201,7 +201,7 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 	if e.isCandidate || s.isRecent(e.Timeout, since) || s.Now.Before(e.noCandidacyBefore) || e.priorityNow(s) == 0 {
 		return Candidacy{}, false
 	}
-	since = latest(since, e.startedAt, e.groupLackedSlavesAt)
+	since = latest(since, e.startedAt, e.electionFutileAt)
 	if e.rules.enabled(ruleOneVote) {
 		since = latest(since, e.candidateWaitStart(s))
 	}
@@ -224,7 +224,7 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 	}
 	voters := slices.DeleteFunc(e.RespondingPeers(s), func(h PeerState) bool { return !h.Ballot.GrantsVote })
 	stand := Candidacy{Epoch: e.nextCandidacyEpoch(s), VoteCount: len(voters) + 1, Position: place}
-	return stand, e.hasQuorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
+	return stand, e.isQuorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
 }
 
 // awaitsRestoredPeer reports whether this node is empty, while a peer has a log that no epoch has begun yet. That peer
@@ -245,14 +245,14 @@ func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, boo
 	peers := e.RespondingPeers(s)
 	follows := s.Lineage.Epochs.Last().Key() == epoch && s.Lineage.Promised == epoch
 	return Candidacy{Epoch: epochs.Key{Number: e.highestEpoch(s) + 1}},
-		follows && !e.isCandidate && e.priorityNow(s) > 0 && e.hasQuorum(s, peers)
+		follows && !e.isCandidate && e.priorityNow(s) > 0 && e.isQuorum(s, peers)
 }
 
-// DecideElected decides what a candidate does with the answers to its request for promises: after LeadCopy, which uses
+// DecideCandidateStep decides what a candidate does with the answers to its request for promises: after LeadCopy, which uses
 // SlaveState.CopySource, it decides again on the same answers. LeadWait ends the candidacy after RoundTimeout.
-func DecideElected(s LeadFacts) LeadDecision { return disabledRules(0).decideElected(s) }
+func DecideCandidateStep(s LeadFacts) LeadDecision { return disabledRules(0).decideCandidateStep(s) }
 
-func (w disabledRules) decideElected(s LeadFacts) LeadDecision {
+func (w disabledRules) decideCandidateStep(s LeadFacts) LeadDecision {
 	if d, done := w.waitForQuorum(s); done {
 		return d
 	}

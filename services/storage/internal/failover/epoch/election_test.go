@@ -88,7 +88,7 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 			v.slave.GavePromise, v.slave.Complete = kind != 'r', kind != 'i'
 			s.Peers = append(s.Peers, *v.slave)
 		}
-		if d := DecideElected(s); d.Action != tc.want || d.HasMajority != (tc.want == LeadNow) {
+		if d := DecideCandidateStep(s); d.Action != tc.want || d.HasMajority != (tc.want == LeadNow) {
 			t.Errorf("%+v: %+v", tc, d)
 		}
 	}
@@ -224,7 +224,7 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 		if tc.from == None {
 			want = LeadDecision{Action: LeadNow, Epoch: s.ProposedEpoch, GroupAcks: RequiredAcks{1, 1, 0}, HasMajority: true, HasAllConfirmed: true}
 		}
-		if d := DecideElected(s); d != want {
+		if d := DecideCandidateStep(s); d != want {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}

@@ -73,8 +73,8 @@ type DiskHealth struct {
 	Full, Busy bool
 	// NearlyFull says that a slave has no space for the file that its log needs next.
 	NearlyFull bool
-	// CompletedOffset is the offset up to which appends, or flushes, have ended.
-	CompletedOffset int64
+	// FinishedWritesEnd is the offset up to which appends, or flushes, have ended.
+	FinishedWritesEnd int64
 }
 
 // Ballot is what a node with ha.failover adds to its answers.
@@ -133,7 +133,7 @@ type Elector struct {
 	connectedSince      time.Time // since when the node has run and reached peers without a break
 	becameWritableAt    time.Time // when this node last became a writable master
 	servedAsMasterAt    time.Time // the last tick at which this node served as master
-	groupLackedSlavesAt time.Time // the last tick at which a new master could not have served either
+	electionFutileAt    time.Time // the last tick at which a new master could not have served either
 
 	streamProgress                   streamProgress
 	disk                             DiskHealth
@@ -185,7 +185,7 @@ func (e *Elector) Tick(s LocalState, d DiskHealth) {
 	if !d.Full {
 		e.diskHadSpaceAt = s.Now
 	}
-	if !d.Busy || !e.disk.Busy || d.CompletedOffset != e.disk.CompletedOffset || paused {
+	if !d.Busy || !e.disk.Busy || d.FinishedWritesEnd != e.disk.FinishedWritesEnd || paused {
 		e.diskProgressedAt = s.Now
 	}
 	e.observeReplication(s)
@@ -195,7 +195,7 @@ func (e *Elector) Tick(s LocalState, d DiskHealth) {
 		e.servedAsMasterAt = s.Now
 	}
 	if (e.groupLacksSlaves(s) || e.isDiskAsFullAsMaster(s)) && e.rules.enabled(ruleFutile) {
-		e.groupLackedSlavesAt = s.Now
+		e.electionFutileAt = s.Now
 	}
 }
 
@@ -358,13 +358,13 @@ func (e *Elector) WithElectionFields(s LocalState, r PromiseRequest) PromiseRequ
 
 // Ballot returns what the node adds to its answer to r.
 func (e *Elector) Ballot(s LocalState, r PromiseRequest) Ballot {
-	b := e.baseBallot(s, r)
+	b := e.electionBallot(s, r)
 	b.TakeoverObstacle = e.takeoverObstacle(s)
 	return b
 }
 
-// baseBallot returns the part of a Ballot that elections depend on.
-func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
+// electionBallot returns the part of a Ballot that elections depend on.
+func (e *Elector) electionBallot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
 		HasFailover: true, Members: e.members(s), MembersAgreed: e.MembersAgreed(s),
 		GrantsVote:    e.voteRefusal(s, r) == "",

@@ -92,7 +92,7 @@ func (w disabledRules) decideLead(s LeadFacts) LeadDecision {
 	if s.HasFailover && s.MembersAgreed && !s.IsPromotion {
 		return LeadDecision{Action: LeadStepDown} // A restarted master needs votes, like any other candidate.
 	}
-	if d, done := w.promotionOvertaken(s); done {
+	if d, done := w.stepDownIfOvertaken(s); done {
 		return d
 	}
 	if w.canResumeEpoch(s) && !s.AlwaysNewEpoch {
@@ -128,9 +128,9 @@ func (s LeadFacts) leadNowDecision(elected bool) LeadDecision {
 	}
 }
 
-// promotionOvertaken ends a promotion if the group has elected another master since it began, or a master has taken
+// stepDownIfOvertaken ends a promotion if the group has elected another master since it began, or a master has taken
 // more puts. The node would copy that master's growing log forever, or depose it long after the operator's command.
-func (w disabledRules) promotionOvertaken(s LeadFacts) (LeadDecision, bool) {
+func (w disabledRules) stepDownIfOvertaken(s LeadFacts) (LeadDecision, bool) {
 	begun := s.HasFailover && s.IsPromotion && !s.Force && s.Lineage.Role.IsMaster()
 	for _, h := range s.Peers {
 		behind := RanksBelow(w.rankLog(s.Lineage.Epochs, s.End), w.rankLog(h.Epochs, h.End))

@@ -45,7 +45,7 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 	} {
 		s := startingMaster(PeerState{GavePromise: true, Complete: true, Ballot: tc.ballot})
 		s.HasFailover, s.MembersAgreed, s.Lineage.Membership.Members, s.ProposedEpoch = true, true, members, keyOf(2, 2)
-		if d := DecideElected(s); d.Reason != tc.reason {
+		if d := DecideCandidateStep(s); d.Reason != tc.reason {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}

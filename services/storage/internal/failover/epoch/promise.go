@@ -20,8 +20,8 @@ type PromiseRequest struct {
 	Address, SourceIP string
 	// IdentifyOnly says that the caller only asks which process answers.
 	IdentifyOnly bool
-	// SaveTableVersion has the peer save the committed table version, which the call carries, before it answers.
-	SaveTableVersion bool
+	// MustSaveTableVersion has the peer save the committed table version, which the call carries, before it answers.
+	MustSaveTableVersion bool
 	// FirstEpoch is the first epoch of the caller's log. It is zero if there is none, and in release 3.
 	FirstEpoch epochs.Entry
 	// MasterClaim is zero unless the caller is a master, or about to be promoted.
@@ -142,7 +142,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 	}
 	if w.enabled(rulePromise) {
 		d.NextLineage.Promised, d.NextLineage.CandidateEpoch = p, epochs.Key{}
-		d.NextLineage.GroupAcks = l.GroupAcks.lowered(r.RequiredSlaves)
+		d.NextLineage.GroupAcks = l.GroupAcks.withMinAtMost(r.RequiredSlaves)
 		d.DropLinks = true
 	}
 	if !slices.Equal(r.Members, l.Membership.Members) {

@@ -105,7 +105,7 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 			h.Ballot.TakeoverObstacle == ReasonNotFollowing
 	})
 	switch {
-	case e.hasQuorum(s, voters) && (s.Lineage.Complete() || len(voters) == len(e.peers)):
+	case e.isQuorum(s, voters) && (s.Lineage.Complete() || len(voters) == len(e.peers)):
 		return ""
 	case differs:
 		return ReasonConfigDiffers
@@ -130,8 +130,8 @@ func (e *Elector) OnMissedHeartbeat(peer int, unrelated bool) {
 // OnSaveProbe records why this node could not save a vote now, or "" if it could. Only Readiness depends on it.
 func (e *Elector) OnSaveProbe(failure string) { e.voteSaveFailure = failure }
 
-// voteSaveFault returns why a node could not save its vote, or "" if all that respond could.
-func (e *Elector) voteSaveFault(s LocalState) string {
+// groupVoteSaveFault returns why a node could not save its vote, or "" if all that respond could.
+func (e *Elector) groupVoteSaveFault(s LocalState) string {
 	obstacles := []string{e.takeoverObstacle(s)}
 	for i := range e.peers {
 		if !e.peerAbsent(s, i) {
@@ -179,7 +179,7 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 			obstacles = append(obstacles, c.Ballot.TakeoverObstacle)
 		}
 	}
-	r.NotReadyReason = cmp.Or(e.voteSaveFault(s), rootObstacle(obstacles))
+	r.NotReadyReason = cmp.Or(e.groupVoteSaveFault(s), rootObstacle(obstacles))
 	if s.Writable && e.WitnessAddress != "" {
 		r.NotReadyReason = e.pairNotReadyReason(s, r.NotReadyReason)
 	}

@@ -39,8 +39,8 @@ func (r RequiredAcks) merge(o RequiredAcks) RequiredAcks {
 	}
 }
 
-// lowered returns the range after a promise to a master whose ha.required is n. n is 0 if it is unknown.
-func (r RequiredAcks) lowered(n int) RequiredAcks {
+// withMinAtMost returns the range after a promise to a master whose ha.required is n. n is 0 if it is unknown.
+func (r RequiredAcks) withMinAtMost(n int) RequiredAcks {
 	if n > 0 && r.known() {
 		r.Min = min(r.Min, n)
 	}

@@ -220,7 +220,7 @@ func (w *world) keepConfigSync() {
 		s := n.sync
 		return n.watch != nil && n.watch.leaderlessEpochCount < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
 			w.priority[n.id] > 0 && len(s.changes) >= len(m.sync.changes) &&
-			s.tables().covers(m.watch.State().SettledTables)
+			s.tables().covers(m.watch.Status().SettledTables)
 	}
 	switch {
 	case m.syncLeads():
@@ -229,7 +229,7 @@ func (w *world) keepConfigSync() {
 		if w.count["change"] != changes {
 			w.fail("P12: the master changes while its config sync node leads")
 		}
-	case m.watch != nil && m.watch.State().LeaderlessEpoch > 0 && slices.ContainsFunc(m.peers, can):
+	case m.watch != nil && m.watch.Status().LeaderlessEpoch > 0 && slices.ContainsFunc(m.peers, can):
 		w.run(4)
 		if w.count["change"] == changes {
 			w.fail("P12: no config sync node leads, and that of a slave could")
@@ -264,7 +264,7 @@ func TestSyncWatchWaitsLongerAfterEachFailure(t *testing.T) {
 	w, now := NewConfigSyncWatch(10*time.Second), time.Now()
 	until := func(epoch int64, p ConfigSyncProbe, done func(ConfigSyncStatus) bool) time.Duration {
 		began := now
-		for w.Observe(now, epoch, p); !done(w.State()); w.Observe(now, epoch, p) {
+		for w.Observe(now, epoch, p); !done(w.Status()); w.Observe(now, epoch, p) {
 			now = now.Add(time.Second)
 		}
 		return now.Sub(began)

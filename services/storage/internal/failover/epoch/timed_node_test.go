@@ -91,7 +91,7 @@ func (n *timedNode) self() LocalState {
 		s.FlushedEnd = int64(n.synced) * recordBytes
 	}
 	if n.watch != nil {
-		s.ConfigSync = n.watch.State()
+		s.ConfigSync = n.watch.Status()
 	}
 	return s
 }
@@ -156,7 +156,7 @@ func (n *timedNode) act() {
 	tick := n.clock >= n.nextTick
 	if tick {
 		n.nextTick += (1 + (n.clock-n.nextTick)/n.e.HeartbeatInterval()) * n.e.HeartbeatInterval()
-		n.e.Tick(n.self(), DiskHealth{Full: n.full, Busy: n.stalled, CompletedOffset: n.end()})
+		n.e.Tick(n.self(), DiskHealth{Full: n.full, Busy: n.stalled, FinishedWritesEnd: n.end()})
 	}
 	tick = tick || n.clock < n.hurriesUntil
 	observed := n.heartbeats(tick)
@@ -220,7 +220,7 @@ func (n *timedNode) answer(r PromiseRequest) PeerState {
 	}
 	if n.failover {
 		n.e.ObservePeerHeartbeat(n.self(), r)
-		h.Ballot = n.e.baseBallot(n.self(), r)
+		h.Ballot = n.e.electionBallot(n.self(), r)
 	}
 	return h
 }
@@ -381,7 +381,7 @@ func (n *timedNode) campaign() {
 
 // elect decides on the promises so far. final: no more will come.
 func (n *timedNode) elect(final bool) {
-	switch d := n.w.rules.decideElected(n.leadState(n.lin.CandidateEpoch, n.promises)); {
+	switch d := n.w.rules.decideCandidateStep(n.leadState(n.lin.CandidateEpoch, n.promises)); {
 	case d.Action == LeadWait:
 		if final {
 			n.lose()
@@ -438,7 +438,7 @@ func (n *timedNode) askSuccessors(peers []int) bool {
 			continue
 		}
 		_, ok := p.e.DecideTakeOver(p.self(), n.lin.Epochs.Last().Key())
-		if reason, _ := DecideDrain(n.lin, n.writable, DrainRequest{Epoch: p.lin.Epochs.Last().Key()}); ok && reason == "" {
+		if reason, _ := DrainRefusal(n.lin, n.writable, DrainRequest{Epoch: p.lin.Epochs.Last().Key()}); ok && reason == "" {
 			p.phase, p.deadline, n.drainEnd = draining, p.clock+timedTimeout/2, n.clock+timedTimeout/2
 			return true
 		}

@@ -70,8 +70,8 @@ func (m *Manager) callActor(ctx context.Context, in actorMessage) error {
 	}
 }
 
-// notifyActor sends an input that cannot fail, even after ctx ends. Tasks do not use it: the actor may wait for them.
-func (m *Manager) notifyActor(ctx context.Context, in actorMessage) {
+// callActorNoCancel sends an input that cannot fail, even after ctx ends. Tasks do not use it: the actor may wait for them.
+func (m *Manager) callActorNoCancel(ctx context.Context, in actorMessage) {
 	_ = m.callActor(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
 }
 
@@ -124,7 +124,7 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 	case writesBlocked:
 		m.reportWritesBlocked(in.reason, in.remedy)
 	case stepDownDecided:
-		return m.stepDownToSlave()
+		return m.stepDownUnpromised()
 	case peersPolled:
 		m.markPeersReached(in.result.Addresses...)
 		m.updateState(func(s *State) { s.unlistedByPeers = in.result.unlistedBy })
@@ -235,8 +235,8 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	return nil
 }
 
-// stepDownToSlave steps down without a promise: a peer knows of a newer epoch, or the node has to be elected again.
-func (m *Manager) stepDownToSlave() error {
+// stepDownUnpromised steps down without a promise: a peer knows of a newer epoch, or the node has to be elected again.
+func (m *Manager) stepDownUnpromised() error {
 	if m.writable {
 		m.withElector((*epoch.Elector).OnOutranked)
 	}

@@ -25,7 +25,7 @@ func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
 		return DemoteResult{}, err
 	}
 	if held.hold != nil {
-		defer m.notifyActor(ctx, holdEnded{held.hold})
+		defer m.callActorNoCancel(ctx, holdEnded{held.hold})
 		m.awaitPendingPuts(ctx)
 	}
 	call := &demoteCall{}

@@ -30,7 +30,7 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*putHold, error) {
 	remedy := "this node is being demoted: promote another one"
 	switch {
 	case r != nil:
-		if reason, remedy := epoch.DecideDrain(m.lineage, m.writable, *r); reason != "" {
+		if reason, remedy := epoch.DrainRefusal(m.lineage, m.writable, *r); reason != "" {
 			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
 		}
 		if absent := m.State().UnreachableSlaveRemedies[r.NodeID]; absent != "" {
@@ -81,7 +81,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if err := m.callActor(ctx, call); err != nil {
 		return err
 	}
-	defer m.notifyActor(ctx, holdEnded{call.hold})
+	defer m.callActorNoCancel(ctx, holdEnded{call.hold})
 	m.slog.Info("holds puts back", "for_node", r.NodeID)
 	if err := send(m.awaitPendingPuts(ctx)); err != nil {
 		return err

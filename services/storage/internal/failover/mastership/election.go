@@ -34,7 +34,7 @@ type election struct {
 	startedAt     time.Time
 	masterSilence time.Duration // how long the master had been silent when the election began
 	failure       error         // set by the task before it returns
-	outcome       chan error    // gets the outcome
+	done          chan error    // gets the outcome
 }
 
 // knownMaster is the writable master that the heartbeats have found; the zero value is none.
@@ -103,7 +103,7 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 	r, _ := m.Readiness()
 	el := &election{
 		epochKey: m.withEpochID(d.Epoch), isHandover: planned,
-		startedAt: time.Now(), masterSilence: r.MasterSilence, outcome: make(chan error, 1),
+		startedAt: time.Now(), masterSilence: r.MasterSilence, done: make(chan error, 1),
 	}
 	m.election = el
 	m.traceElection(caller, el)
@@ -123,7 +123,7 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 func (m *Manager) endElection(err error) {
 	el := m.election
 	m.election = nil
-	el.outcome <- err
+	el.done <- err
 	if err != nil {
 		m.failChangeSpan(err)
 	}
@@ -158,9 +158,9 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 	req.IsElection = !el.isHandover
 	var deadline time.Duration
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { deadline = e.PromiseTimeout(s) })
-	r := m.collectPromises(ctx, req, deadline, func(r pollResult) epoch.LeadDecision { return m.decideElected(el, r) })
+	r := m.collectPromises(ctx, req, deadline, func(r pollResult) epoch.LeadDecision { return m.decideCandidateStep(el, r) })
 	for {
-		d := m.decideElected(el, r)
+		d := m.decideCandidateStep(el, r)
 		switch d.Action {
 		case epoch.LeadNow:
 			return m.beginEpoch(ctx, leadershipWon{decision: d, end: m.log.End()})
@@ -174,11 +174,11 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 	}
 }
 
-func (m *Manager) decideElected(el *election, r pollResult) epoch.LeadDecision {
+func (m *Manager) decideCandidateStep(el *election, r pollResult) epoch.LeadDecision {
 	var state epoch.LeadFacts
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadFacts(s) })
 	state.ProposedEpoch, state.Peers = el.epochKey, r.States
-	return epoch.DecideElected(m.leadFactsWithWitness(state))
+	return epoch.DecideCandidateStep(m.leadFactsWithWitness(state))
 }
 
 // collectPromises asks all peers. With ha.failover, voters soon give up on a candidate, so it does not wait for peers

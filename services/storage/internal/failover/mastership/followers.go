@@ -67,7 +67,7 @@ func (m *Manager) downstreamIDs() []int64 {
 	return slices.Compact(ids)
 }
 
-func (m *Manager) followersByID() []*follower {
+func (m *Manager) sortedFollowers() []*follower {
 	return slices.SortedFunc(maps.Values(m.followers), func(a, b *follower) int { return cmp.Compare(a.id, b.id) })
 }
 
@@ -93,7 +93,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	if f.disconnected == nil {
 		return send(a)
 	}
-	defer m.notifyActor(ctx, followerLeft{f})
+	defer m.callActorNoCancel(ctx, followerLeft{f})
 	if err := send(a); err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (m *Manager) admitFollower(
 			m.writable && m.opts.AutoFailover && m.lineage.EpochHasMajority && m.opts.Pair == nil && m.sites.isConfiguredRemote(r.Address)
 	}
 	if down && f.cloneVerdict != clonecheck.Absent && !m.isDemotedStandby(f, r) {
-		if err := m.stepDownToSlave(); err != nil {
+		if err := m.stepDownUnpromised(); err != nil {
 			return a, err
 		}
 		m.stopTask(ErrSteppedDown)

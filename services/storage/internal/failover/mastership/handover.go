@@ -156,7 +156,7 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 		return 0, err
 	}
 	select {
-	case err := <-call.election.outcome:
+	case err := <-call.election.done:
 		return call.election.epochKey.Number, err
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)

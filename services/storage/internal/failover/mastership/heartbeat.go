@@ -105,15 +105,15 @@ const minFreeSpace = 64 << 10
 // diskHealth returns the state of the disk. On a full disk, a master still serves from its preallocated file, but a
 // slave could save no promise.
 func (m *Manager) diskHealth() (d epoch.DiskHealth) {
-	if d.Full, d.Busy, d.CompletedOffset = m.log.Health(); !d.Full && !m.State().leadsLastEpoch {
+	if d.Full, d.Busy, d.FinishedWritesEnd = m.log.Health(); !d.Full && !m.State().leadsLastEpoch {
 		free, err := m.opts.FS.FreeSpace(m.opts.Root)
 		d.Full = err == nil && free < minFreeSpace
 		d.NearlyFull = m.opts.DiskNearlyFull != nil && m.opts.DiskNearlyFull()
 	}
 	p, _ := m.PairStatus()
 	if st := m.State(); p.ConfirmsAlone || st.leadsLastEpoch && st.Lineage.SyncFlush { // Puts wait for the flush.
-		d.CompletedOffset = m.log.Flushed().Load()
-		d.Busy = d.Busy || d.CompletedOffset < m.log.End()
+		d.FinishedWritesEnd = m.log.Flushed().Load()
+		d.Busy = d.Busy || d.FinishedWritesEnd < m.log.End()
 	}
 	return d
 }

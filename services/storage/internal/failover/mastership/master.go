@@ -58,10 +58,10 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { replaced = e.WitnessHasNewerEpoch(s) })
 	switch {
 	case replaced, epoch.Outranked(m.lineage, states):
-		return m.stepDownToSlave()
+		return m.stepDownUnpromised()
 	// This process is a clone that started during a partition.
 	case !m.opts.AutoFailover && len(states) == 0 && m.cloneStatus.refusal() != nil:
-		return m.stepDownToSlave()
+		return m.stepDownUnpromised()
 	case epoch.HasEpochConflict(m.lineage, states):
 		return m.stopWrites(epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
 	}

@@ -225,7 +225,7 @@ func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadFacts, r pollRes
 	case <-late.C:
 	case <-ctx.Done():
 	}
-	m.notifyActor(ctx, promoteCallerLeft{})
+	m.callActorNoCancel(ctx, promoteCallerLeft{})
 	if st := m.State(); !st.leadsLastEpoch {
 		return ErrHalfWay.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
 	}

@@ -64,7 +64,7 @@ type localNode interface {
 	stopWrites(reason, remedy string) error
 	stopTask(reason error)
 	dropFollowers(reason error)
-	followersByID() []*follower
+	sortedFollowers() []*follower
 }
 
 // siteState is the part of State that only the SiteController changes.

@@ -105,7 +105,7 @@ const unlistedSlaveTTL = 7 * 24 * time.Hour
 func (c *SiteController) recordUnlistedSlave() {
 	known := c.node.State().site.UnlistedSlave
 	next := known
-	for _, f := range c.node.followersByID() {
+	for _, f := range c.node.sortedFollowers() {
 		if f.unlisted {
 			next = statefile.SeenSlave{Address: f.address, Seen: time.Now().UTC().Truncate(time.Hour)}
 		} else if f.address == next.Address {

@@ -69,7 +69,7 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 // saveTableVersionOnPeer sends the version to a peer, and reports whether the peer has saved it within this epoch.
 func (m *Manager) saveTableVersionOnPeer(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
 	r := m.promiseRequest(epochs.Key{})
-	r.SaveTableVersion = true
+	r.MustSaveTableVersion = true
 	if _, err := m.peers.Promise(ctx, addr, r); err != nil {
 		return 0, false
 	}

@@ -111,7 +111,7 @@ func (l *Link) StateForElection() epoch.ConfigSyncStatus {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.healthWatch.State()
+	s := l.healthWatch.Status()
 	if l.hasFixedRole { // A node with a fixed role has no part in elections.
 		s.State = epoch.SyncNotConfigured
 		return s

@@ -77,11 +77,11 @@ func TestARestartedMasterKnowsItsLeadersTables(t *testing.T) {
 	}
 
 	after := versionTracker{committed: openVersionsFile(disk, "/", log).LastSaved}
-	if s := after.addVersionsTo(epoch.ConfigSyncStatus{}); !s.TablesUnknown || s.SettledTables.ChangeCount != 7 {
+	if s := after.addVersionsTo(epoch.ConfigSyncStatus{}); !s.MayHaveUncopiedTables || s.SettledTables.ChangeCount != 7 {
 		t.Errorf("before its config sync node has answered: %+v", s)
 	}
 	after.observe(now, StorageRole{}, probeResult{versions: topicsAt(7)})
-	if s := after.addVersionsTo(epoch.ConfigSyncStatus{}); s.TablesUnknown || s.TablesBehind {
+	if s := after.addVersionsTo(epoch.ConfigSyncStatus{}); s.MayHaveUncopiedTables || s.TablesBehind {
 		t.Errorf("afterwards: %+v", s)
 	}
 }

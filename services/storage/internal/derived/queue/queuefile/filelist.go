@@ -29,8 +29,8 @@ type FileList struct {
 	RangesFoundAtOpen []FileRange
 	// DirChanged says that files were made or removed since the caller cleared it.
 	DirChanged bool
-	// WasUnpacked says that the files were restored from the packed file since the caller cleared it.
-	WasUnpacked bool
+	// NewlyUnpacked says that the files were restored from the packed file since the caller cleared it.
+	NewlyUnpacked bool
 
 	packed      atomic.Pointer[PackedQueue]
 	timesPacked atomic.Int64 // counts the calls of SwitchToPacked
@@ -177,7 +177,7 @@ func (r *FileList) KeepOnlyRangeAt(start int64) error {
 			r.ActiveRange = run
 			continue
 		}
-		if err := r.remove(run); err != nil {
+		if err := r.removeRange(run); err != nil {
 			return err
 		}
 	}
@@ -267,7 +267,7 @@ func (r *FileList) RemoveFiles() error {
 // removeFromDisk is RemoveFiles on the disk alone.
 func (r *FileList) removeFromDisk() error {
 	for _, run := range r.allRanges() {
-		if err := r.remove(run); err != nil {
+		if err := r.removeRange(run); err != nil {
 			return err
 		}
 	}
@@ -289,8 +289,8 @@ func (r *FileList) allRanges() []FileRange {
 	return append(r.RangesFoundAtOpen, r.ActiveRange)
 }
 
-// remove removes a range of files, the last one first. A reader that has one open can go on reading it.
-func (r *FileList) remove(run FileRange) error {
+// removeRange removes a range of files, the last one first. A reader that has one open can go on reading it.
+func (r *FileList) removeRange(run FileRange) error {
 	for start := run.Hi - r.fileSize; start >= run.Lo; start -= r.fileSize {
 		k := fileKey{r, start}
 		r.DirChanged = true
@@ -309,7 +309,7 @@ func (r *FileList) remove(run FileRange) error {
 // DropBefore removes the files that end at or before pos, the first one first, and never the last one.
 func (r *FileList) DropBefore(pos int64) error {
 	for next := r.ActiveRange.Lo + r.fileSize; next <= pos && next < r.ActiveRange.Hi; next += r.fileSize {
-		if err := r.remove(FileRange{r.ActiveRange.Lo, next}); err != nil {
+		if err := r.removeRange(FileRange{r.ActiveRange.Lo, next}); err != nil {
 			return err
 		}
 		r.ActiveRange.Lo = next
@@ -333,7 +333,7 @@ func (r *FileList) Truncate(pos int64) (changed bool, err error) {
 	} else if pos > r.ActiveRange.Lo {
 		keep = min(r.FileStart(pos-1)+r.fileSize, end)
 	}
-	if err := r.remove(FileRange{keep, end}); err != nil {
+	if err := r.removeRange(FileRange{keep, end}); err != nil {
 		return false, err
 	}
 	r.ActiveRange.Hi = keep

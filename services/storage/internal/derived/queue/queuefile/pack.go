@@ -46,7 +46,7 @@ func (r *FileList) Unpack() error {
 		}
 	}
 	r.packed.Store(nil)
-	r.WasUnpacked = true
+	r.NewlyUnpacked = true
 	return nil
 }
 

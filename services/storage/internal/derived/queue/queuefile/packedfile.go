@@ -150,12 +150,12 @@ func (s *PackedFile) scan() (map[Key]*PackedQueue, error) {
 		if !ok || e.PackedSize() > size-s.end {
 			return entries, nil
 		}
-		entries[e.Key] = packedQueueAt(s.file, s.end, e)
+		entries[e.Key] = newPackedQueue(s.file, s.end, e)
 		s.end += e.PackedSize()
 	}
 }
 
-func packedQueueAt(f vfs.File, at int64, e UnitRange) *PackedQueue {
+func newPackedQueue(f vfs.File, at int64, e UnitRange) *PackedQueue {
 	return &PackedQueue{UnitRange: e, file: f, filePos: at + packedHeaderSize + int64(len(e.Topic))}
 }
 
@@ -199,7 +199,7 @@ func writePacked(f vfs.File, at int64, items []QueueToPack) (entries []*PackedQu
 		if err != nil {
 			break
 		}
-		entries, at = append(entries, packedQueueAt(f, at, item.UnitRange)), at+item.PackedSize()
+		entries, at = append(entries, newPackedQueue(f, at, item.UnitRange)), at+item.PackedSize()
 	}
 	if err == nil {
 		err = w.Flush()

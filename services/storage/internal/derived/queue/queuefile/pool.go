@@ -94,7 +94,7 @@ func (p *Pool) openFile(k fileKey, flag int) (vfs.File, error) {
 			return f, err
 		}
 		p.mu.Lock()
-		victim := p.evict(0)
+		victim := p.takeOldestIdle(0)
 		p.mu.Unlock()
 		if victim == nil {
 			return nil, err
@@ -124,7 +124,7 @@ func (p *Pool) add(k fileKey, f vfs.File, removed int64) (*handle, error) {
 		p.linkAsNewest(e)
 		f = nil
 	}
-	victim := p.evict(p.maxOpen)
+	victim := p.takeOldestIdle(p.maxOpen)
 	p.mu.Unlock()
 	var err error
 	if f != nil {
@@ -165,8 +165,8 @@ func (e *handle) unlinkFromLRU() {
 	e.prev.next, e.next.prev = e.next, e.prev
 }
 
-// evict takes out the least recently used file when more than most are open; the caller closes it. p.mu is held.
-func (p *Pool) evict(most int) *handle {
+// takeOldestIdle takes out the least recently used file when more than most are open; the caller closes it. p.mu is held.
+func (p *Pool) takeOldestIdle(most int) *handle {
 	if len(p.open) <= most || p.idleCount == 0 {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (p *Pool) release(e *handle) error {
 	var victim *handle
 	if e.users == 0 && !e.dropped {
 		p.idleCount++
-		victim = p.evict(p.maxOpen)
+		victim = p.takeOldestIdle(p.maxOpen)
 	}
 	p.mu.Unlock()
 	var err error

@@ -47,7 +47,7 @@ func TestAReaderDoesNotBringBackARemovedFile(t *testing.T) {
 	read := make(chan error, 1)
 	go func() { read <- row.ReadAt(make([]byte, 3), 0) }()
 	<-opened
-	must(row.remove(FileRange{0, 100}))
+	must(row.removeRange(FileRange{0, 100}))
 	row.ActiveRange = FileRange{}
 	close(p.goOn)
 	<-read // it saw the old file, or none

@@ -23,7 +23,7 @@ type Folder struct {
 // FileInfo is the byte offset and the size of a queue's file.
 type FileInfo struct{ Start, Size int64 }
 
-func (d *Folder) path(f FileInfo) string {
+func (d *Folder) filePath(f FileInfo) string {
 	return filepath.Join(d.Topic, strconv.Itoa(int(d.QueueID)), mappedfile.Name(f.Start))
 }
 
@@ -95,7 +95,7 @@ func ChooseFileSize(found []Folder, configured, remembered, unit int64) (int64, 
 	for _, d := range found {
 		for _, f := range d.Files {
 			if f.Size > size {
-				size, longest = f.Size, d.path(f)
+				size, longest = f.Size, d.filePath(f)
 			}
 		}
 	}
@@ -109,7 +109,7 @@ func ChooseFileSize(found []Folder, configured, remembered, unit int64) (int64, 
 	for _, d := range found {
 		for _, f := range d.Files {
 			if size > 0 && f.Start%size != 0 {
-				return 0, ErrSize.With("file", d.path(f)).With("want", size).
+				return 0, ErrSize.With("file", d.filePath(f)).With("want", size).
 					WithMsg("a queue file's name is no multiple of the file size").
 					WithRemedy("move the file away; the queue of a plain topic is built from the log")
 			}
