@@ -25,7 +25,7 @@ import (
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// consuming is a node.Consumer with the services behind it.
+// consuming is a node.ConsumeClient with the services behind it.
 type consuming struct {
 	*readRig
 	groupnode.ConsumeClient

@@ -82,7 +82,7 @@ const (
 	Reading
 	// Left says that the consumer has left, and that its connection has reported the final offset.
 	Left
-	// Lost says that progress has stopped without a final offset, as after a crash, or at a Contested connection.
+	// Lost says that progress has stopped without a final offset, as after a crash, or if OldConnMayBeAhead.
 	Lost
 )
 
@@ -92,8 +92,8 @@ type DeliveredRange struct {
 	TruncationID uint64
 	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
 	From, Next int64
-	ReaderConn ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
-	// OldConnMayBeAhead says that ReaderConn has not read on since it took over from a connection without a final offset.
+	ReaderConn ConnectionID // the connection that is Reading; snapshots keep neither it nor OldConnMayBeAhead
+	// OldConnMayBeAhead says that ReaderConn has not read on since it replaced a connection without a final offset.
 	OldConnMayBeAhead bool
 	// LogEndWhenLost is the end that the log had when the range became Lost, in bytes.
 	LogEndWhenLost int64
@@ -115,7 +115,7 @@ func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	case r.ReaderConn != p.Conn.ID:
 	case p.Conn.IsReading:
 		r.State, r.LogEndWhenLost = Reading, 0
-	case r.OldConnMayBeAhead: // The previous connection may have read further.
+	case r.OldConnMayBeAhead:
 		return r.MarkLost(logEnd)
 	default:
 		r.State, r.LogEndWhenLost = Left, 0
@@ -154,7 +154,8 @@ func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange
 		State: Reading, TruncationID: s.Truncation.ID, From: s.deliveredRangeStart(old, c), Next: c.NextOffset,
 		ReaderConn: c.Conn.ID,
 	}
-	next.OldConnMayBeAhead = old.OldConnMayBeAhead || old.State == Lost || old.State == Reading && old.ReaderConn != next.ReaderConn
+	next.OldConnMayBeAhead = old.OldConnMayBeAhead || old.State == Lost ||
+		old.State == Reading && old.ReaderConn != next.ReaderConn
 	if old.TruncationID == next.TruncationID {
 		next.Next = max(next.Next, old.Next)
 	}

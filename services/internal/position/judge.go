@@ -136,7 +136,8 @@ func (s Situation) Judge(c Report) Verdict {
 // FollowsReset reports whether a verdict shows that a consumer which may never commit has followed the group's last
 // reset. The coordinator remembers that, so that the reset does not move the consumer again on a new connection.
 func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
-	return verdict == Stay && (c.broadcasts() && s.Group.IsAtResetTarget() || c.keepsOwnOffsets() && s.Group.WasEverReset())
+	return verdict == Stay &&
+		(c.broadcasts() && s.Group.IsAtResetTarget() || c.keepsOwnOffsets() && s.Group.WasEverReset())
 }
 
 // startsAfterGroupStart reports whether a consumer has taken its group for new, and has chosen a later start than the

@@ -58,7 +58,8 @@ func (w *world) recall(s *position.Situation, c position.Report) {
 	for _, point := range s.NeededLogOffsets(c) {
 		s.Saved.QueueEndAt[point] = point
 	}
-	s.HasFollowedReset = s.HasFollowedReset || w.hasFollowed(w.follower) && s.MayBeSameBroadcaster(c, w.reaches[w.follower])
+	s.HasFollowedReset = s.HasFollowedReset ||
+		w.hasFollowed(w.follower) && s.MayBeSameBroadcaster(c, w.reaches[w.follower])
 }
 
 func (w *world) remember(s position.Situation, c position.Report, a position.CheckAnswer) {

@@ -59,15 +59,15 @@ func (s Situation) deliveredRange(c Report) DeliveredRange {
 	return s.Saved.Delivered
 }
 
-// mayHaveDelivered reports whether the log can have given a consumer without a validated epoch its offset since the last
-// truncation. While that is recent, and a rewind therefore short, only reported progress counts.
+// mayHaveDelivered reports whether the log can have given a consumer without a validated epoch its offset since the
+// last truncation. While that is recent, and a rewind therefore short, only reported progress counts.
 func (s Situation) mayHaveDelivered(c Report) bool {
 	r, offset := s.deliveredRange(c), s.arrivalOffset(c)
 	switch {
 	case c.Validated.Known || c.Conn == Connection{} || r.State == Untracked || r.TruncationID != s.Truncation.ID:
 		return false
-	case !c.broadcasts() && s.Saved.AllMembersRewinds.mayPredateRewind(c.FirstUnfinished): // Its heartbeat comes too late.
-		return false
+	case !c.broadcasts() && s.Saved.AllMembersRewinds.mayPredateRewind(c.FirstUnfinished):
+		return false // Its heartbeat comes too late.
 	case offset > r.Next:
 		return !s.Truncation.Recent && !s.comesFromUnknownLog(c)
 	}

@@ -463,7 +463,8 @@ func (a *app) openServer() error {
 		&rpc.Replication{
 			Handler: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange,
 		})
-	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.ExpiringCerts})
+	storagev1.RegisterWitnessServiceServer(a.server,
+		&rpc.Witness{Keeper: a.witness, Certificates: a.certs.ExpiringCerts})
 	return nil
 }
 

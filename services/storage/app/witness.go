@@ -135,7 +135,8 @@ func (a *app) openWitnessServer() (err error) {
 		return err
 	}
 	a.rights.Register(a.server)
-	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.ExpiringCerts})
+	storagev1.RegisterWitnessServiceServer(a.server,
+		&rpc.Witness{Keeper: a.witness, Certificates: a.certs.ExpiringCerts})
 	storagev1.RegisterStorageAdminServiceServer(a.server, statusOnly{admin: &rpc.Admin{Compose: a.witnessOnlyStatus}})
 	return nil
 }

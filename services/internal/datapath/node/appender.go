@@ -165,7 +165,7 @@ func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Cont
 
 // Append returns a result for each message when it is as safe as the master is set up to make it. After an error
 // nothing is stored, unless the error is client.ErrOutcomeUnknown. It returns when ctx ends, whatever the disk does. It
-// does not wait if the put was started, and that try is Confirmed.
+// does not wait if the put was started, and that try has ended with PUT_OK.
 func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result, err error) {
 	var span trace.Span
 	first := p.FirstTry

@@ -20,7 +20,7 @@ type QueueWatcher interface {
 	End()
 }
 
-// Follow implements Consumer.
+// Follow implements ConsumeClient.
 func (c consumeClient) Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error {
 	inProcess := func(addr string) func(context.Context) error {
 		storage := storageAt(c.network, addr)

@@ -25,8 +25,10 @@ type ConsumeClient interface {
 	// Follow reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin for each
 	// storage that it tries.
 	Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error
-	// ReadUnbuffered is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
-	ReadUnbuffered(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, error)
+	// ReadUnbuffered is Read without reading ahead, for a caller that may not go on where the answer ends.
+	ReadUnbuffered(
+		ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
+	) (ReadResult, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
 	// Ack finishes leased messages, and returns an error or nil for each handle.
@@ -40,11 +42,11 @@ type ConsumeClient interface {
 // InProcessReader has the reads that a storage offers to the proxy of its process.
 type InProcessReader interface {
 	coordinator.InProcessStorage
-	// Read is one try of Consumer.Read.
+	// Read is one try of ConsumeClient.Read.
 	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
 	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) ReadResult
-	// Follow is one try of Consumer.Follow.
+	// Follow is one try of ConsumeClient.Follow.
 	Follow(ctx context.Context, f QueueWatcher) error
 }
 
@@ -53,7 +55,7 @@ func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessSt
 	return func(addr string) coordinator.InProcessStorage { return storageAt(n, addr) }
 }
 
-// NewConsumeClient returns the Consumer of a client, whose options should have CoordinatorFinder and StorageFinder.
+// NewConsumeClient wraps a coordinator's client, whose options should have CoordinatorFinder and StorageFinder.
 func NewConsumeClient(n *network.Network, c *coordinator.Client) ConsumeClient {
 	return consumeClient{c, n, new(readAhead)}
 }
@@ -87,7 +89,7 @@ func (r *ReadResult) Allocate(room Padding, size int) []byte {
 	return (*r.Buffer)[room.Front:]
 }
 
-// ReadAtOnce implements Consumer.
+// ReadAtOnce implements ConsumeClient.
 func (c consumeClient) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, bool) {
@@ -105,7 +107,7 @@ func (c consumeClient) ReadAtOnce(
 	return got, resp != nil
 }
 
-// Read implements Consumer.
+// Read implements ConsumeClient.
 func (c consumeClient) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
@@ -116,7 +118,7 @@ func (c consumeClient) Read(
 		})
 }
 
-// ReadUnbuffered implements Consumer.
+// ReadUnbuffered implements ConsumeClient.
 func (c consumeClient) ReadUnbuffered(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {

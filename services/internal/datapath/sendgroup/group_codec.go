@@ -42,8 +42,8 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	return b
 }
 
-// PeekCountAndFirstSend returns how many messages an encoded group claims to have, and the number of its first send. Decode takes
-// memory for no more messages.
+// PeekCountAndFirstSend returns how many messages an encoded group claims to have, and the number of its first send.
+// Decode takes memory for no more messages.
 func PeekCountAndFirstSend(encoded []byte) (messages int, first uint64) {
 	r := &fieldReader{data: encoded}
 	return r.messageCount(), uint64(r.varintInRange("number", 1, math.MaxInt64))

@@ -23,7 +23,7 @@ const (
 	logEvery      = 24 * time.Hour
 )
 
-// Watcher follows the certificate files of one service. Expiring may be called concurrently, and reads no file.
+// Watcher follows the certificate files of one service. ExpiringCerts may be called concurrently, and reads no file.
 type Watcher struct {
 	fileSets      []*watchedFiles                                  // Only Open and then Run use them.
 	expiryPerFile atomic.Pointer[[]*clusterv1.ExpiringCertificate] // one for each file, however late it expires

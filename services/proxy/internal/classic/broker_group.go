@@ -219,7 +219,9 @@ func (b *Broker) sendReports(stream coordinator.PullerStream) error {
 		return err
 	}
 	for _, report := range reports {
-		if err := stream.Send(&coordinatorMsg{News: &configsyncv1.RelayPullersRequest_Report{Report: report}}); err != nil {
+		if err := stream.Send(&coordinatorMsg{
+			News: &configsyncv1.RelayPullersRequest_Report{Report: report},
+		}); err != nil {
 			return err
 		}
 	}

@@ -151,8 +151,9 @@ func sendBackErrorCode(r *Request, err error) Code {
 	return codeOrNoAnswerForGo(r, err)
 }
 
-// offsetQueryErrorCode makes clients ask again later. After an error code the Java client 4 would begin at the start or
-// the end of the queue, as if the group were new. A denial keeps its code, as that lookup would be denied too.
+// offsetQueryErrorCode returns success, as clients ask again after a success without an offset. After an error code the
+// Java client 4 would begin at the start or the end of the queue, as if the group were new. A denial keeps its code, as
+// that lookup would be denied too.
 func offsetQueryErrorCode(r *Request, err error) Code {
 	if r.Err != nil || r.accessDenied {
 		return codeOf(err)

@@ -108,8 +108,8 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 	return held, nil
 }
 
-// observeLockRequest reports whether the client has had the locks of a request before, and records an unlock. Clients take
-// queues one by one, and before they pull; they renew all at once.
+// observeLockRequest reports whether the client has had the locks of a request before, and records an unlock.
+// Clients take queues one by one, and before they pull; they renew all at once.
 func (c *conn) observeLockRequest(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
@@ -134,7 +134,8 @@ func (gs *groupRegistry) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequ
 		return
 	}
 	for _, q := range req.GetQueues() {
-		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.queueLocks[key].ownerID == req.GetClientId() {
+		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.queueLocks[key].ownerID ==
+			req.GetClientId() {
 			delete(g.queueLocks, key)
 		}
 	}

@@ -102,8 +102,8 @@ func (g *group) buildMemberReport(b *Broker, now time.Time) *configsyncv1.Puller
 	for q, held := range g.queueLocks {
 		if age := now.Sub(held.renewedAt); q.broker == b && age < lockLifetime && b.coordinatorAcceptsID(held.ownerID) {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
-				ClientId: held.ownerID, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
-				Address: held.address,
+				ClientId: held.ownerID, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id},
+				Age: durationpb.New(age), Address: held.address,
 			})
 		}
 	}

@@ -85,7 +85,8 @@ func inLiteWorld(t *testing.T, shares int, f func(*liteWorld)) {
 			t.Fatal(err)
 		}
 		w.core, w.broker = New(Options{Log: log, Meter: noop.Meter{}}, cluster), cluster.Broker("b")
-		w.broker.DataPath.ConsumeClient, w.topic.QueueDatas = w, slices.Repeat([]route.QueueData{{Broker: w.broker}}, shares)
+		w.broker.DataPath.ConsumeClient, w.topic.QueueDatas =
+			w, slices.Repeat([]route.QueueData{{Broker: w.broker}}, shares)
 		w.member = NewLiteMember(Subscription{"g", "t"}, "c", nil)
 		w.member.apply(&coordinator.LiteChange{Add: []string{"x", "y"}, Replace: true}, time.Now())
 		var all sync.WaitGroup

@@ -213,7 +213,8 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
-			Appender: node.NewAppender(c.opts.Network, storage), ConsumeClient: node.NewConsumeClient(c.opts.Network, groups),
+			Appender:      node.NewAppender(c.opts.Network, storage),
+			ConsumeClient: node.NewConsumeClient(c.opts.Network, groups),
 		},
 		groupCache: cache[config.Group]{fetch: tables.Groups().Get, runInBackground: c.runInBackground},
 	}

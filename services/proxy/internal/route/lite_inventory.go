@@ -56,8 +56,8 @@ type liteInventory struct {
 	litehome.Inventory
 	began          time.Time
 	parentSnapshot Topic // It has the queue counts at the time of the inventory.
-	// displacedFlagSaved says that the other broker groups have once saved HasNamesHashedElsewhere. Another proxy may change
-	// it.
+	// displacedFlagSaved says that the other broker groups have once saved HasNamesHashedElsewhere. Another proxy
+	// may change it.
 	displacedFlagSaved bool
 }
 

@@ -177,7 +177,8 @@ func (d *groupData) toConfig() (g *config.Group, fields []string) {
 func (d *groupData) refuseUnsupported(before *config.Group) error {
 	const noEffect = "would have no effect: "
 	switch {
-	case isChangeToNonDefault(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
+	case isChangeToNonDefault(d.NotifyConsumerIdsChangedEnable, true,
+		before.GetNotifyConsumerIdsChangedEnable(), before != nil):
 		return errdefs.Invalid("notifyConsumerIdsChangedEnable", noEffect+"members are always notified").
 			WithRemedy("leave it true")
 	case isChangeToNonDefault(d.BrokerID, 0, before.GetBrokerId(), before != nil):
@@ -188,7 +189,7 @@ func (d *groupData) refuseUnsupported(before *config.Group) error {
 	return nil
 }
 
-// isChangeToNonDefault reports whether a tool has sent a value that differs from both the default and the group's value.
+// isChangeToNonDefault reports whether a tool has sent a value that is neither the default nor the group's value.
 func isChangeToNonDefault[T comparable](sent *T, standard, has T, exists bool) bool {
 	return sent != nil && *sent != standard && (!exists || *sent != has)
 }
