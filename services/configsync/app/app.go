@@ -228,7 +228,7 @@ func (a *app) openCoordinator() (err error) {
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.otherPeers(), SyncedMasterAddr: a.syncer.MasterIfInSync, Dial: a.conns.Get,
-		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Confirmer: a.replica,
+		SilentAtTakeover: a.role.SilentPeers, Deletions: a.deleter, Confirmer: a.replica,
 		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
 		LogReadableWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 		Tracer: a.tracer(), TakeoverTraceParent: a.role.ClaimTakeoverTraceParent, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),

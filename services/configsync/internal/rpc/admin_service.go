@@ -39,7 +39,7 @@ type PeerTables interface {
 
 // ProgressExporter is what consumer groups have done beyond their offsets, see package coordinator.
 type ProgressExporter interface {
-	ProgressVersions() (starts uint64, progress int64)
+	StartAndProgressVersions() (starts uint64, progress int64)
 	ExportProgress() []byte
 	OffsetsForRestore(ctx context.Context) *table.Table
 }
@@ -85,7 +85,7 @@ func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*c
 		return !who.May(authz.See, rights.Group(group))
 	})
 	if req.GetWithProgress() && s.ProgressExporter != nil {
-		status.StartsSum, status.ProgressVersion = s.ProgressExporter.ProgressVersions()
+		status.StartsSum, status.ProgressVersion = s.ProgressExporter.StartAndProgressVersions()
 	}
 	return status, nil
 }

@@ -94,7 +94,7 @@ func (ps *Registry) LockQueues(
 				ps.setLock(g, key, "", "", ps.locksUnknownUntil)
 			}
 		case !known && now < ps.locksUnknownUntil && (now < StartupWait || !req.GetRenewal()):
-			unknown, g.awaitsLockRecovery = true, true
+			unknown, g.hasRefusedInRecovery = true, true
 		case !known && g.isReserved(key) && g.reservedQueues[key] != req.GetClientId() && !req.GetRenewal():
 		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTimeout):
 			held = append(held, q)
@@ -142,7 +142,7 @@ func (ps *Registry) unlock(g *group, key lockKey) {
 		delete(g.locks, key)
 		g.lockOwnersChanged = true
 	}
-	if l != nil && l.isContended || g.awaitsLockRecovery {
+	if l != nil && l.isContended || g.hasRefusedInRecovery {
 		g.sendViewToProxies()
 	}
 }
@@ -160,8 +160,8 @@ func (ps *Registry) expireLocks(g *group, now int64) {
 		g.lockOwnersChanged = true
 		g.sendViewToProxies()
 	}
-	if g.awaitsLockRecovery && now >= ps.locksUnknownUntil {
-		g.awaitsLockRecovery = false
+	if g.hasRefusedInRecovery && now >= ps.locksUnknownUntil {
+		g.hasRefusedInRecovery = false
 		g.sendViewToProxies()
 	}
 }

@@ -22,7 +22,7 @@ type Registry struct {
 
 	hasSharingMembers func(group string) bool
 	log               *slog.Logger
-	servedGroups      sync.Map // the names of the groups for which IsClassicGroup is true
+	classicGroups     sync.Map // the names of the groups for which IsClassicGroup is true
 	broadcastGroups   sync.Map // the names of the groups whose consumers all broadcast
 
 	mu              sync.Mutex // guards the following fields, with all groups and streams
@@ -39,16 +39,16 @@ type Registry struct {
 
 // group is a consumer group that has consumers or locks.
 type group struct {
-	name               string
-	proxyReports       map[*proxyStream]*configsyncv1.PullerReport
-	lostProxyMembers   map[string]lostProxyMember // by client id
-	departed           map[string]memberDeparture // by client id
-	locks              map[lockKey]*queueLock
-	reservedQueues     map[lockKey]string       // the queues that wait for a lingering owner, with its client id
-	memberView         *configsyncv1.PullerView // replaced, never changed
-	resetEpoch         uint32                   // the number of the last reset since the group has consumers
-	awaitsLockRecovery bool                     // a consumer was refused a queue during the lock recovery
-	isMixedWithSharing bool                     // the group has both consumers and sharing members
+	name                 string
+	proxyReports         map[*proxyStream]*configsyncv1.PullerReport
+	lostProxyMembers     map[string]lostProxyMember // by client id
+	departed             map[string]memberDeparture // by client id
+	locks                map[lockKey]*queueLock
+	reservedQueues       map[lockKey]string       // the queues that wait for a lingering owner, with its client id
+	memberView           *configsyncv1.PullerView // replaced, never changed
+	resetEpoch           uint32                   // the number of the last reset since the group has consumers
+	hasRefusedInRecovery bool                     // a consumer was refused a queue during the lock recovery
+	isMixedWithSharing   bool                     // the group has both consumers and sharing members
 
 	cachedRoster       *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
 	hasInheritedRoster bool                       // a complete roster of the coordinator before has been inherited
@@ -67,7 +67,7 @@ func New(hasMembers func(string) bool, log *slog.Logger) *Registry {
 // IsClassicGroup reports whether a group belongs to its classic consumers, and not to sharing members.
 // It takes no lock.
 func (ps *Registry) IsClassicGroup(group string) bool {
-	_, served := ps.servedGroups.Load(group)
+	_, served := ps.classicGroups.Load(group)
 	return served
 }
 
@@ -123,7 +123,7 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 	}
 	ps.memberQuotaUsed, g.proxyReports[r] = count, report
 	if now < StartupWait {
-		ps.inheritLocksAndServing(g, report, now)
+		ps.inheritLocksAndGroupKind(g, report, now)
 	}
 	ps.publishViewAndRoster(g, now)
 	if before == nil || report.GetNeedsView() {
@@ -132,10 +132,10 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 	return nil
 }
 
-// inheritLocksAndServing takes over the decisions and locks of the previous coordinator from a proxy's report.
-func (ps *Registry) inheritLocksAndServing(g *group, report *configsyncv1.PullerReport, now int64) {
+// inheritLocksAndGroupKind takes over the decisions and locks of the previous coordinator from a proxy's report.
+func (ps *Registry) inheritLocksAndGroupKind(g *group, report *configsyncv1.PullerReport, now int64) {
 	if report.GetServed() {
-		ps.servedGroups.Store(g.name, true)
+		ps.classicGroups.Store(g.name, true)
 	}
 	for _, l := range report.GetLocks() {
 		ps.inheritLock(g, l, now)
@@ -196,9 +196,9 @@ func (ps *Registry) refreshView(g *group, now int64) {
 	}
 	switch {
 	case !commits && certain:
-		ps.servedGroups.Delete(g.name)
+		ps.classicGroups.Delete(g.name)
 	case commits && !contested && now >= StartupWait: // By then the sharing members have called too.
-		ps.servedGroups.Store(g.name, true)
+		ps.classicGroups.Store(g.name, true)
 	}
 	view := &configsyncv1.PullerView{
 		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain,
@@ -236,7 +236,7 @@ func (ps *Registry) Sweep(now int64) {
 		}
 		if len(g.proxyReports)+len(g.lostProxyMembers)+len(g.locks) == 0 && !g.expectsReconnect() {
 			delete(ps.groups, name)
-			ps.servedGroups.Delete(name)
+			ps.classicGroups.Delete(name)
 		}
 	}
 }

@@ -85,7 +85,7 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 		g.reserveForAbsentOwner(lockKeyOf(l.GetQueue()), l.GetClientId())
 	}
 	if roster.GetServed() {
-		ps.servedGroups.Store(g.name, true)
+		ps.classicGroups.Store(g.name, true)
 	}
 	g.hasInheritedRoster = g.hasInheritedRoster || roster.GetComplete()
 	ps.publishViewAndRoster(g, now)

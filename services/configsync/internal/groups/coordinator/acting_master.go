@@ -297,8 +297,8 @@ func (am *actingMaster) lastResetRecord(_ context.Context, q groupQueue, resets 
 	return am.resetRecord(q, resets)
 }
 
-// endsIfActingMaster says how much this slave has of a queue and of the log.
-func (am *actingMaster) endsIfActingMaster(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
+// actingMasterFacts says how much this slave has of a queue and of the log.
+func (am *actingMaster) actingMasterFacts(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
 	if err := am.awaitQueueEnds(ctx); err != nil {
 		return nil, err
 	}
@@ -307,6 +307,6 @@ func (am *actingMaster) endsIfActingMaster(ctx context.Context, q groupQueue) (*
 	am.mu.RUnlock()
 	role := am.opts.StorageRole()
 	return &position.ActingMaster{
-		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.afterCrash, MasterWasAtOtherSite: followsOtherSite(role),
+		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.afterCrash, MasterWasAtOtherSite: isSlaveOfOtherSite(role),
 	}, nil
 }

@@ -92,7 +92,7 @@ type Options struct {
 	OtherSitePeers      []string                // the nodes of the other site
 	SyncedMasterAddr    func() string           // the master whose offsets this node has, or ""
 	MasterLastSeen      func() time.Time        // when a master last responded to it; zero: none has
-	SilentPeers         func() []string         // the peers that did not respond when this node began to lead
+	SilentAtTakeover    func() []string         // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
 	LogReadableWait     time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger
@@ -142,7 +142,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 		liteExpiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
 	o.Confirmer.SetVersionSource(replica.Snapshots,
-		replica.VersionSource{LocalVersion: c.localVersion, PeerVersion: c.peerSavedVersion})
+		replica.VersionSource{LocalVersion: c.latestReplicaVersion, PeerVersion: c.peerSavedVersion})
 	return c, c.registerMetrics()
 }
 

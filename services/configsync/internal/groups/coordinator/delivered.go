@@ -65,7 +65,7 @@ func (s *session) sweepDeliveredRanges() {
 func (s *session) updateDeliveredRange(
 	q groupQueue, broadcaster string, next func(position.DeliveredRange) position.DeliveredRange,
 ) {
-	if s.groupMeta.Delivered.Update(q.key(), broadcaster, next) {
+	if s.groupMeta.Delivered.Update(q.metaKey(), broadcaster, next) {
 		s.saver.markDirty()
 	}
 }

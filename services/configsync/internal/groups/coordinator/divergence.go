@@ -81,12 +81,12 @@ func (s *session) otherLogSuspicion(group string) position.OtherLogEvidence {
 	return position.NoOtherLog
 }
 
-func (ld *leader) hasSilentPeers() bool { return !ld.peerPoll.IsComplete() }
+func (ld *leader) hasSilentPeers() bool { return !ld.snapshotPoll.IsComplete() }
 
 // findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a divergent master, it
 // calls end, and that peer stays silent for the rest of this session.
 func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFunc) {
-	ld.peerPoll.RetrySilent(ctx, ld.peerPoll.SilentPeers(), newBackoff(), func(ctx context.Context, peer string) bool {
+	ld.snapshotPoll.RetrySilent(ctx, ld.snapshotPoll.SilentPeers(), newBackoff(), func(ctx context.Context, peer string) bool {
 		other, err := ld.coordinator.fetchAnySnapshot(ctx, peer)
 		switch {
 		case err != nil:
@@ -117,7 +117,7 @@ func (c *Coordinator) awaitDivergenceCheck(ctx context.Context, req *configsyncv
 	if req.GetEpoch() >= ld.epoch || isKnown || !ld.hasSilentPeers() {
 		return nil
 	}
-	ld.peerPoll.Wait(ctx, fetchWait, ld.done)
+	ld.snapshotPoll.Wait(ctx, fetchWait, ld.done)
 	if syncx.IsClosed(ld.done) {
 		return errStartingOrStopping
 	}

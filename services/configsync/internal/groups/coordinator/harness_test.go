@@ -151,7 +151,7 @@ func (r *rig) start() {
 		StorageRole: r.role, SyncedMasterAddr: func() string { return r.master },
 		MasterLastSeen: func() time.Time { return r.masterLost },
 		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
-		LiteExpirer:    r.expiry, Peers: r.silent, OtherSitePeers: r.standby, SilentPeers: func() []string { return r.silent },
+		LiteExpirer:    r.expiry, Peers: r.silent, OtherSitePeers: r.standby, SilentAtTakeover: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if peer := r.peer.Load(); peer != nil && !time.Now().Before(r.peerUp) {
 				return peer, nil
@@ -387,7 +387,7 @@ func (r *rig) reset(to int64) {
 	reset := table.Reset{Topic: "T", Group: "G", Offset: to}
 	epoch, err := r.tables.ResetOffsets(r.t.Context(), []table.Reset{reset})
 	r.must(err)
-	r.c.ReplicateReset(r.t.Context(), reset, epoch)
+	r.c.ApplyAndReplicateReset(r.t.Context(), reset, epoch)
 }
 
 func (r *rig) setTopic(change func(*entry.TopicConfig)) {

@@ -66,7 +66,7 @@ func (ld *leader) holdOffsetsUnlessReplicated(
 		case log.InSyncSlaves == 0 && !log.ConfirmsAlone || !time.Now().Before(deadline):
 			return true, ld.offsetHolds.lock.Do(ctx, func() error {
 				ld.offsetHolds.awaitedLogEnd = max(ld.offsetHolds.awaitedLogEnd, end)
-				return ld.writeResets(ctx, ld.missingOffsetHolds(group, topic))
+				return ld.resetOffsets(ctx, ld.missingOffsetHolds(group, topic))
 			})
 		case !backoff.Sleep(ctx, pollInterval):
 			return false, ctx.Err()
@@ -121,7 +121,7 @@ func (ld *leader) releaseOffsetHolds(ctx context.Context, found bool) error {
 		if log.ConfirmedOffset < ld.offsetHolds.awaitedLogEnd && len(ld.opts.Peers) > 0 {
 			return nil
 		}
-		if err = ld.writeResets(ctx, ld.opts.Tables.Snapshot(entry.ConsumerOffsets).HeldOffsetRemovals()); err == nil {
+		if err = ld.resetOffsets(ctx, ld.opts.Tables.Snapshot(entry.ConsumerOffsets).HeldOffsetRemovals()); err == nil {
 			ld.offsetHolds.awaitedLogEnd = 0
 		}
 		return err

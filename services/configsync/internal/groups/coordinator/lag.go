@@ -20,7 +20,7 @@ type groupQueue struct {
 	id           int32
 }
 
-func (q groupQueue) key() groupmeta.Queue {
+func (q groupQueue) metaKey() groupmeta.Queue {
 	return groupmeta.Queue{Group: q.group, Topic: q.topic, ID: q.id}
 }
 
@@ -34,14 +34,14 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 // lost before its first commit, nothing else shows which of the removed messages the group was meant to get.
 func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
 	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.BroadcasterID != "" ||
-		!s.owner.countsRetentionLosses() || s.groupMeta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) {
+		!s.owner.countsRetentionLosses() || s.groupMeta.Losses.KnowsStartOffset(q.metaKey(), at.Offset != entry.NoOffset) {
 		return
 	}
 	firsts, err := s.startOffsets(ctx, q.topic, earliest)
 	if err != nil { // The consumer reads all the same, and its first commit shows where it began.
 		return
 	}
-	if s.groupMeta.Losses.StartCounting(q.key(), at.ResetEpoch, max(report.FirstUnfinished, firsts[q.id])) {
+	if s.groupMeta.Losses.StartCounting(q.metaKey(), at.ResetEpoch, max(report.FirstUnfinished, firsts[q.id])) {
 		s.saver.markDirty()
 	}
 }
@@ -56,7 +56,7 @@ func (s *session) clearRetentionLosses(group string, resetEpoch uint32) {
 func (s *session) countRetentionLoss(
 	at groupQueue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
 ) int64 {
-	total, changed := s.groupMeta.Losses.AddRemoved(at.key(), resetEpoch, begin, unfinished)
+	total, changed := s.groupMeta.Losses.AddRemoved(at.metaKey(), resetEpoch, begin, unfinished)
 	if changed { // a slave should have the count before the group's next commit, which hides the loss
 		s.saver.sweepSoon()
 	}
@@ -127,7 +127,7 @@ func (c *Coordinator) LagAndLoss(
 		return lag, removed
 	}
 	q := groupQueue{name, topic, at.Queue}
-	if s.groupMeta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) ||
+	if s.groupMeta.Losses.KnowsStartOffset(q.metaKey(), at.Offset != entry.NoOffset) ||
 		s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}

@@ -33,7 +33,7 @@ type leader struct {
 	offsetHolds        offsetHoldState
 	lastReadableOffset int64 // how far the log was readable at the last sweep
 
-	peerPoll                  *replica.Poll // knows which peers have not shown their snapshots yet.
+	snapshotPoll              *replica.Poll // knows which peers have not shown their snapshots yet.
 	inheritedSnapshotVersions []int64       // the versions of the snapshots with which the session began
 
 	expiryRoundLock syncx.Lock      // held while lite topics are chosen for an expiry
@@ -86,7 +86,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	found := ld.coordinator.gatherSnapshots(ctx)
 	ld.takeover.standbyNeverLed = ld.standbyNeverLed(ctx, found.newest)
 	ld.takeover.leaderOverlapMs = ld.oldLeaderOverlap(role.FailoverTimeout, found.silentPeers).Milliseconds()
-	ld.peerPoll = replica.NewPoll(found.silentPeers)
+	ld.snapshotPoll = replica.NewPoll(found.silentPeers)
 	for _, s := range found.all {
 		ld.inheritedSnapshotVersions = append(ld.inheritedSnapshotVersions, s.Version)
 	}
@@ -99,7 +99,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 // mergeActingSnapshots adds what slaves have done in this leader's place while it hung or was unreachable.
 func (ld *leader) mergeActingSnapshots(ctx context.Context) {
 	found := ld.coordinator.gatherSnapshots(ctx)
-	for _, other := range append(found.sameEpoch, found.newest) {
+	for _, other := range append(found.othersOfEpoch, found.newest) {
 		if !other.IsFromActingMaster() || other.Epochs.Last() != ld.epochHistory.Last() {
 			continue
 		}
@@ -244,7 +244,7 @@ func (ld *leader) lastResetRecord(ctx context.Context, q groupQueue, resets uint
 	return ld.resetRecord(q, resets)
 }
 
-func (*leader) endsIfActingMaster(context.Context, groupQueue) (*position.ActingMaster, error) {
+func (*leader) actingMasterFacts(context.Context, groupQueue) (*position.ActingMaster, error) {
 	return nil, nil
 }
 

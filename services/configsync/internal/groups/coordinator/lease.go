@@ -263,7 +263,7 @@ func (w *leaseCall) addLeasedRuns(q *queue, runs []inflight.LeasedRange) (count 
 	for _, r := range runs {
 		count, w.leasedAt = count+int(r.Count), time.Now()
 		w.waitQueue.group.session.saver.markDirty()
-		w.waitQueue.group.countLeased(r)
+		w.waitQueue.group.countLeaseEvents(r)
 		w.leasedRuns = append(w.leasedRuns, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.PriorAttempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
@@ -359,11 +359,11 @@ func (sub *subscription) serveWaiters(now int64) {
 		ready, later = sub.dueQueues(now, ready[:0])
 	}
 	if later != inflight.Never && sub.waiters.Len() > 0 {
-		sub.serveAfter(time.Duration(later-now) * time.Millisecond)
+		sub.setDueTimer(time.Duration(later-now) * time.Millisecond)
 	}
 }
 
-func (sub *subscription) serveAfter(d time.Duration) {
+func (sub *subscription) setDueTimer(d time.Duration) {
 	if sub.dueTimer != nil {
 		sub.dueTimer.Reset(d)
 		return

@@ -107,12 +107,12 @@ func (g *group) bindLite(parent string, callers []uint64) {
 		memberWaiters: map[*lite.Member][]*leaseCall{}, lostTopicWatches: map[*lite.Member]lostTopicWatch{},
 	}
 	g.lite.membership = lite.NewGroup(lite.Options{
-		GroupName: g.name, SnapshotOrigin: s.lite.snapshotOrigin, TotalSubscriptions: &s.lite.subscriptionCount,
+		GroupName: g.name, SnapshotOrigin: s.lite.inheritedSnapshot, TotalSubscriptions: &s.lite.subscriptionCount,
 		NewIncarnationID: rand.Uint32,
 		HasMessages:      func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
 	})
 	for _, id := range callers {
-		g.lite.addCaller(s.now(), id)
+		g.lite.touchCaller(s.now(), id)
 	}
 	if s.takeover.afterCrash {
 		g.lite.replayCallers.awaited = callers

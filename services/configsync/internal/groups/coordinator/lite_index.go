@@ -12,7 +12,7 @@ import (
 
 // liteShared is what the lite groups of a session have in common.
 type liteShared struct {
-	snapshotOrigin     lite.SnapshotOrigin // set before the session serves
+	inheritedSnapshot  lite.SnapshotOrigin // set before the session serves
 	inFlightTopicQuota cappedCounter       // counts the lite topics that have messages in flight
 	subscriptionCount  atomic.Int64        // counts the pairs of member and lite topic
 	peakUsage          [2]int64            // the highest values of these two counts, for hasShrunk

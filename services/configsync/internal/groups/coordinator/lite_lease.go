@@ -46,7 +46,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 	if !w.lite.member.AcceptsSyncToken(req.GetLiteToken(), now) {
 		return nil, errRepeatLite
 	}
-	lg.addCaller(now, req.GetCaller())
+	lg.touchCaller(now, req.GetCaller())
 	if other := lg.byAttemptID[w.lease.AttemptID]; other != nil { // An earlier try of the request must get nothing.
 		other.wake()
 	}
@@ -171,7 +171,7 @@ func (lg *liteGroup) openSubscription(name string) (_ *subscription, err error) 
 		return nil, nil
 	} else if len(g.subs) >= liteShare && g.session.lite.inFlightTopicQuota.Load() >= maxCount-liteReserve {
 		return nil, limits.ErrFull
-	} else if sub, err = g.subscribe(snapshot.Subscription{Topic: topic}); err != nil {
+	} else if sub, err = g.addSubWithinQuota(snapshot.Subscription{Topic: topic}); err != nil {
 		return nil, err
 	}
 	sub.applyTables()

@@ -56,7 +56,7 @@ func (ld *leader) saveOffsetMoves(
 	if err != nil || len(resets) == 0 {
 		return last, err
 	}
-	err = ld.writeResets(ctx, resets)
+	err = ld.resetOffsets(ctx, resets)
 	at, _ := ld.opts.Tables.Snapshot(entry.ConsumerOffsets).Offset(resets[0].Topic, group, 0)
 	return table.Commit{Topic: resets[0].Topic, Group: group, ResetEpoch: at.ResetEpoch}, err
 }

@@ -33,7 +33,7 @@ func (sub *subscription) startLite(callers []uint64) {
 	parent, name, _ := lite.SplitQueueName(sub.topic())
 	sub.ensureQueue(receipt.Original, 0).SetOrdered()
 	sub.queues = sub.queues[:1]
-	sub.queues[0].ShortenRecoveryWait(s.lite.snapshotOrigin.TakenAt - briefWork)
+	sub.queues[0].ShortenRecoveryWait(s.lite.inheritedSnapshot.TakenAt - briefWork)
 	if lg := sub.group.liteGroupOf(parent); lg != nil && s.inCrashRecovery() {
 		callers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(callers, lg.replayCallers.awaited))))
 	}
@@ -71,7 +71,7 @@ func (sub *subscription) serveLite(now int64) {
 func (sub *subscription) isDueOrSetTimer(now int64) (isDue bool) {
 	at := sub.queues[0].NextDueTime(sub.group.session.usage.maxOpenPerQueue())
 	if at > now && at != inflight.Never {
-		sub.serveAfter(time.Duration(at-now) * time.Millisecond)
+		sub.setDueTimer(time.Duration(at-now) * time.Millisecond)
 	} else if sub.dueTimer != nil {
 		sub.dueTimer.Stop()
 	}
@@ -87,9 +87,9 @@ func (sub *subscription) isIdleLite() bool {
 	return q.OpenCount() == 0 && q.FirstUnfinished() <= q.committed
 }
 
-// isLiteExpired reports whether the subscription of a lite topic is to be dropped. That loses only the attempts of
+// shouldDropLite reports whether the subscription of a lite topic is to be dropped. That loses only the attempts of
 // messages which no member has asked for in a long time.
-func (sub *subscription) isLiteExpired(now int64) bool {
+func (sub *subscription) shouldDropLite(now int64) bool {
 	if !sub.isLite() {
 		return false
 	}

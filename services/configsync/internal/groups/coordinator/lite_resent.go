@@ -39,7 +39,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	var index *resend.LiteRetryIndex
 	var next *storagev1.GetRequest
 	g.withLockIfLive(func(g *group) {
-		if g.lite != nil && g.lite.subscribeToResent() {
+		if g.lite != nil && g.lite.subscribeIfAnyResent() {
 			index, next = g.lite.resentIndex, g.lite.resentIndex.NextReadRequest()
 		}
 	})
@@ -62,8 +62,8 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	return nil
 }
 
-// subscribeToResent reports whether the group has unfinished resent messages. If so, it subscribes to and indexes them.
-func (lg *liteGroup) subscribeToResent() bool {
+// subscribeIfAnyResent reports whether the group has unfinished resent messages. If so, it subscribes to and indexes them.
+func (lg *liteGroup) subscribeIfAnyResent() bool {
 	g, topic := lg.group, receipt.Retry.Topic(lg.group.name, lg.parent)
 	g.session.mu.RLock()
 	end := g.session.queueBounds.Max(topic, 0)
@@ -75,7 +75,7 @@ func (lg *liteGroup) subscribeToResent() bool {
 		return false
 	}
 	if g.subs[lg.parent] == nil {
-		if _, err := g.subscribe(snapshot.Subscription{Topic: lg.parent}); err != nil {
+		if _, err := g.addSubWithinQuota(snapshot.Subscription{Topic: lg.parent}); err != nil {
 			return false // At a limit, the copies wait.
 		}
 	}

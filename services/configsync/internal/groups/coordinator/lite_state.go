@@ -80,7 +80,7 @@ func (s *session) resumeLiteGroups(from *lite.SavedGroups) {
 	}
 }
 
-func (s *session) liteSnapshotOrigin(found foundSnapshots) lite.SnapshotOrigin {
+func (s *session) describeInheritedSnapshot(found foundSnapshots) lite.SnapshotOrigin {
 	from := found.newest
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
 	wasAlone := slices.ContainsFunc(s.epochHistory, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })

@@ -63,7 +63,7 @@ func (s *session) withSubscription(name, topic string, create bool, f func(*subs
 	visit := func(g *group) {
 		sub := g.subs[topic]
 		if sub == nil && create {
-			sub, _ = g.subscribe(snapshot.Subscription{Topic: topic}) // At a limit, sub stays nil.
+			sub, _ = g.addSubWithinQuota(snapshot.Subscription{Topic: topic}) // At a limit, sub stays nil.
 		}
 		if found = sub != nil; found {
 			f(sub)

@@ -27,7 +27,7 @@ const (
 	eventKinds
 )
 
-func (g *group) countLeased(r inflight.LeasedRange) {
+func (g *group) countLeaseEvents(r inflight.LeasedRange) {
 	switch c := g.session; {
 	case r.Action == inflight.DeadLetter:
 		c.eventCounts[eventExhausted].Add(int64(r.Count))

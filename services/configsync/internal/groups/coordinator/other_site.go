@@ -21,21 +21,21 @@ func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 	return s.siteChangesSince(from) > 1
 }
 
-// mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
+// otherSiteMayHandOver reports whether the other site may have a last snapshot for this node. A master that has restarted
 // before it led in its generation no longer knows whether that began with a planned switch.
-func mayAwaitHandover(role storageclient.Role, own *snapshot.Snapshot) bool {
+func otherSiteMayHandOver(role storageclient.Role, own *snapshot.Snapshot) bool {
 	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.MasterHistory.Last().Epoch)-1
 	return role.SiteStatus.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
 }
 
-// followsOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
-func followsOtherSite(role storageclient.Role) bool {
+// isSlaveOfOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
+func isSlaveOfOtherSite(role storageclient.Role) bool {
 	return !role.IsWritableMaster && (role.SiteStatus.GetPassive() || role.SiteStatus.GetUndeclared())
 }
 
 // isOfLostSite reports whether a snapshot comes from the other site, and that site has not handed over.
 func (s *session) isOfLostSite(from *snapshot.Snapshot, role storageclient.Role) bool {
-	return followsOtherSite(role) || s.siteChangesSince(from) > 0 && !role.SiteStatus.GetSwitched()
+	return isSlaveOfOtherSite(role) || s.siteChangesSince(from) > 0 && !role.SiteStatus.GetSwitched()
 }
 
 // standbyNeverLed reports whether the standby has not led in the generation that lies between a snapshot and this

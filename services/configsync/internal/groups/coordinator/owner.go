@@ -55,8 +55,8 @@ type sessionOwner interface {
 	lastResetRecord(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
 	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
 	hasSilentPeers() bool
-	// endsIfActingMaster returns where a queue and the log end at an acting master. A leader returns nil.
-	endsIfActingMaster(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
+	// actingMasterFacts returns where a queue and the log end at an acting master. A leader returns nil.
+	actingMasterFacts(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
 }
 
 // ErrOtherSession refuses the commits of classic consumers whose positions another coordinator has checked.

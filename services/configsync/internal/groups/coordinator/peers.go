@@ -212,7 +212,7 @@ func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
 	own := c.snapshotFile.Latest()
 	peers := c.opts.Peers
-	if mayAwaitHandover(c.opts.StorageRole(), own) {
+	if otherSiteMayHandOver(c.opts.StorageRole(), own) {
 		peers = slices.Concat(peers, c.opts.OtherSitePeers)
 	}
 	poll := replica.NewPoll(peers)
@@ -227,13 +227,13 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
 	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot.Snapshot) bool {
 		return s.Epochs.Last() != newest.Epochs.Last() || bytes.HasPrefix(newest.Data, s.Data)
 	})
-	return foundSnapshots{newest: newest, sameEpoch: others, all: all, silentPeers: poll.SilentPeers()}
+	return foundSnapshots{newest: newest, othersOfEpoch: others, all: all, silentPeers: poll.SilentPeers()}
 }
 
 // fetchAnySnapshot returns a peer's snapshot of whichever epoch, or nil if the peer has none.
 func (c *Coordinator) fetchAnySnapshot(ctx context.Context, peer string) (*snapshot.Snapshot, error) {
 	silence := fetchWait // The peer has just responded, and may be taking its last snapshot.
-	if slices.Contains(c.opts.SilentPeers(), peer) {
+	if slices.Contains(c.opts.SilentAtTakeover(), peer) {
 		silence = pollTimeout
 	}
 	return c.fetchSnapshot(ctx, peer, 0, 0, silence)
@@ -258,8 +258,8 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	})
 }
 
-// ReplicateReset is ApplyReset that also waits for the peers to save the reset. It returns the peers that have not.
-func (c *Coordinator) ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
+// ApplyAndReplicateReset is ApplyReset that also waits for the peers to save the reset. It returns the peers that have not.
+func (c *Coordinator) ApplyAndReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
 	if c.opts.Storage == nil {
 		return nil
 	}

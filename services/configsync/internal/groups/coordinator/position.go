@@ -194,7 +194,7 @@ func (s *session) judgePosition(
 	role := s.opts.StorageRole()
 	now.AllReplicasFollow = !role.HasOfflineSlave && !role.OtherSiteOffline
 	_, now.GroupStartMayBeLost = s.earliestLostStartTime(q.group, q.topic)
-	if now.ActingMaster, err = s.owner.endsIfActingMaster(ctx, q); err != nil {
+	if now.ActingMaster, err = s.owner.actingMasterFacts(ctx, q); err != nil {
 		return err
 	}
 	if now.Truncation, err = s.describeTruncation(ctx, q, group, report); err != nil {
@@ -220,27 +220,27 @@ func (s *session) judgePosition(
 		now.Group.Offset, resp.Offset = offset, &offset
 	}
 	verdict := now.Judge(report)
-	s.recordVerdict(q, now, report, verdict)
+	s.updateBroadcasterState(q, now, report, verdict)
 	s.recordDeliveredRange(q, now, report, verdict)
 	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(report)
 	return nil
 }
 
-// recordVerdict records which truncations and which reset a verdict shows a classic consumer to have followed.
-func (s *session) recordVerdict(
+// updateBroadcasterState records which truncations and which reset a verdict shows a classic consumer to have followed.
+func (s *session) updateBroadcasterState(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
 	broadcasters, reset := &s.groupMeta.Broadcasters, now.Group.ResetID()
-	changed := broadcasters.Set(q.key(), report.BroadcasterID, now.BroadcasterStateAfter(report, verdict))
+	changed := broadcasters.Set(q.metaKey(), report.BroadcasterID, now.BroadcasterStateAfter(report, verdict))
 	if verdict == position.Rewind && report.BroadcasterID != "" {
-		changed = broadcasters.AddRewind(q.key(), report.SharedStateKey(),
+		changed = broadcasters.AddRewind(q.metaKey(), report.SharedStateKey(),
 			report.NextOffset, now.RewindTo(report)) || changed
 	}
 	if now.FollowsReset(report, verdict) {
-		changed = broadcasters.SetFollowedReset(q.key(), report.BroadcasterID, reset) || changed
+		changed = broadcasters.SetFollowedReset(q.metaKey(), report.BroadcasterID, reset) || changed
 		if report.BroadcasterID != "" {
-			changed = broadcasters.SetFollowedReset(q.key(), position.AllBroadcasters, reset) || changed
-			s.classic.ResetFollowers.Add(q.key(), now.Group.ResetEpoch, report.BroadcasterID, s.now())
+			changed = broadcasters.SetFollowedReset(q.metaKey(), position.AllBroadcasters, reset) || changed
+			s.classic.ResetFollowers.Add(q.metaKey(), now.Group.ResetEpoch, report.BroadcasterID, s.now())
 		}
 	}
 	if changed {
@@ -254,13 +254,13 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 		return
 	}
 	followed := func(client string) bool {
-		return s.groupMeta.Broadcasters.HasFollowedReset(q.key(), client, now.Group.ResetID())
+		return s.groupMeta.Broadcasters.HasFollowedReset(q.metaKey(), client, now.Group.ResetID())
 	}
 	succeeds := func(client string) bool {
-		return now.MayBeSameBroadcaster(report, s.groupMeta.Delivered.Get(q.key(), client))
+		return now.MayBeSameBroadcaster(report, s.groupMeta.Delivered.Get(q.metaKey(), client))
 	}
 	now.HasFollowedReset = followed(report.BroadcasterID) || !report.Validated.Known &&
-		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.ResetEpoch,
+		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.metaKey(), now.Group.ResetEpoch,
 			report.BroadcasterID, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
 	now.AllBroadcast = now.AllBroadcast || report.IsNewcomer && followed(position.AllBroadcasters)
@@ -272,12 +272,12 @@ func (s *session) loadConsumerState(
 ) error {
 	now.Saved = position.SavedState{
 		Truncations: s.truncations.chain, QueueEndAt: map[int64]int64{},
-		Broadcaster:        s.groupMeta.Broadcasters.Get(q.key(), report.BroadcasterID),
-		UnnamedBroadcaster: s.groupMeta.Broadcasters.Get(q.key(), ""),
-		Delivered:          s.groupMeta.Delivered.Get(q.key(), report.BroadcasterID),
-		UnnamedDelivered:   s.groupMeta.Delivered.Get(q.key(), ""),
-		AllMembersRewinds:  s.groupMeta.Broadcasters.Get(q.key(), report.SharedStateKey()),
-		SharedDelivered:    s.groupMeta.Delivered.Get(q.key(), report.SharedStateKey()),
+		Broadcaster:        s.groupMeta.Broadcasters.Get(q.metaKey(), report.BroadcasterID),
+		UnnamedBroadcaster: s.groupMeta.Broadcasters.Get(q.metaKey(), ""),
+		Delivered:          s.groupMeta.Delivered.Get(q.metaKey(), report.BroadcasterID),
+		UnnamedDelivered:   s.groupMeta.Delivered.Get(q.metaKey(), ""),
+		AllMembersRewinds:  s.groupMeta.Broadcasters.Get(q.metaKey(), report.SharedStateKey()),
+		SharedDelivered:    s.groupMeta.Delivered.Get(q.metaKey(), report.SharedStateKey()),
 	}
 	for _, logOffset := range now.LogEndsOfLostRanges(report) {
 		end, err := s.queueEndAtLogOffset(ctx, q, logOffset, report.NextOffset)

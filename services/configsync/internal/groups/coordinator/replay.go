@@ -88,13 +88,13 @@ func (s *session) checkCallerReplayed(caller uint64) error {
 // recordCaller records a call. The callers of a lite topic count for its whole group.
 func (sub *subscription) recordCaller(now int64, id uint64) {
 	if lg, _ := sub.liteTopic(); lg != nil {
-		lg.addCaller(now, id)
+		lg.touchCaller(now, id)
 	} else {
-		sub.addCaller(now, id)
+		sub.touchCaller(now, id)
 	}
 }
 
-func (in *waitQueue) addCaller(now int64, id uint64) {
+func (in *waitQueue) touchCaller(now int64, id uint64) {
 	c := &in.replayCallers
 	if _, known := c.lastCallAt[id]; !known {
 		in.group.session.saver.markDirty()
@@ -132,9 +132,9 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	c.awaited = ids
 	c.blockedUntil = 1 + c.replayTimeout() + s.takeover.leaderOverlapMs
 	for _, q := range sub.queues {
-		q.BlockUntil(c.blockedUntil)
+		q.BlockOrderedUntil(c.blockedUntil)
 		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
-		q.ShortenOrderedWait(max(s.lite.snapshotOrigin.TakenAt, -briefWork) - saveInterval.Milliseconds())
+		q.ShortenOrderedWait(max(s.lite.inheritedSnapshot.TakenAt, -briefWork) - saveInterval.Milliseconds())
 		if len(ids) == 0 && q.Ordered() {
 			q.EndRecoveryWait(c.blockedUntil)
 		}
@@ -192,7 +192,7 @@ func (sub *subscription) recoverDelivery(
 		}
 	case configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		if q.AcknowledgeLostDelivery(r.QueueOffset, r.Delivery) && !replay {
-			q.BlockUntil(now + c.replayTimeout())
+			q.BlockOrderedUntil(now + c.replayTimeout())
 		}
 	default:
 	}

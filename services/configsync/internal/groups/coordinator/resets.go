@@ -26,8 +26,8 @@ type offsetHoldState struct {
 	awaitedLogEnd int64
 }
 
-// writeResets saves internal offsets, or removes offsets.
-func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
+// resetOffsets saves internal offsets, or removes offsets.
+func (ld *leader) resetOffsets(ctx context.Context, all []table.Reset) error {
 	if len(all) == 0 {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 				table.LastResetTargetKey(topic, group).NewReset(at.Queue, at.Offset),
 				table.EndAtLastResetKey(topic, group).NewReset(at.Queue, end))
 		}
-		return ld.writeResets(ctx, all)
+		return ld.resetOffsets(ctx, all)
 	})
 	if err != nil {
 		ld.opts.Log.Debug("a reset is not marked", slog.String("group", group), slog.Any("error", err))
@@ -82,7 +82,7 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 func (ld *leader) maintainResetsAndHolds(ctx context.Context) {
 	var sc changedOffsetScanner
 	for backoff.Sleep(ctx, saveInterval) {
-		held := ld.scanResets(sc.next(ld.opts.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
+		held := ld.announceResetsAndFindHolds(sc.next(ld.opts.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
 		if err := ld.releaseOffsetHolds(ctx, held); err != nil {
 			ld.opts.Log.Debug("held offsets are not released", slog.Any("error", err))
 		}
@@ -112,9 +112,9 @@ func (sc *changedOffsetScanner) next(offsets *table.Table, now time.Time) (_ ite
 	return offsets.Ascend(""), before.resetEpoch
 }
 
-// scanResets tells classic consumers of the resets that came by an import or from a peer, and offers the lite topics
+// announceResetsAndFindHolds tells classic consumers of the resets that came by an import or from a peer, and offers the lite topics
 // that were reset after the reset epoch seen. It reports whether an offset is held.
-func (ld *leader) scanResets(entries iter.Seq[table.Entry], seen uint32) (held bool) {
+func (ld *leader) announceResetsAndFindHolds(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
 		held = held || e.IsHeldOffset()
 	}
@@ -142,5 +142,5 @@ func (ld *leader) endBroadcastResets(ctx context.Context) error {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, QueueID: q.id, Offset: entry.NoOffset})
 		}
 	}
-	return ld.writeResets(ctx, all)
+	return ld.resetOffsets(ctx, all)
 }

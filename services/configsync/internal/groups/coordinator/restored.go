@@ -26,9 +26,9 @@ const (
 	unknownTime = 0
 )
 
-// ProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is reset,
+// StartAndProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is reset,
 // and the second with the result of ExportProgress. Lite topics come and go too often to count.
-func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
+func (c *Coordinator) StartAndProgressVersions() (starts uint64, progress int64) {
 	for key, offsets := range c.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
 		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.HasAnyOffset() {
 			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.MaxResetEpoch()) + 1)
@@ -99,7 +99,7 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 	}
 	ld.recordRestore(max(left.Time-startMargin.Milliseconds(), unknownTime), end)
 	ld.adoptTruncations(before, end)
-	ld.lite.snapshotOrigin.MayLackChanges = true
+	ld.lite.inheritedSnapshot.MayLackChanges = true
 	if from.DerivesFromLeader() { // That leader lacked the file, and may have reset groups since.
 		return nil
 	}

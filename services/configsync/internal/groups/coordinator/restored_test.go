@@ -163,7 +163,7 @@ func TestTheVersionsThatMakeAPointDue(t *testing.T) {
 		changes := func(after string, wantStarts, wantProgress bool) {
 			r.snapshot()
 			r.must(r.tables.FlushCommits(r.t.Context()))
-			s, p := r.c.ProgressVersions()
+			s, p := r.c.StartAndProgressVersions()
 			r.check((s != starts) == wantStarts && (p != progress) == wantProgress, "after %s: %d, %d", after, s, p)
 			starts, progress = s, p
 		}

@@ -251,7 +251,7 @@ func (c *receiptSettler) settleBeforeReset(
 	}
 	if recovering {
 		q.BlockIfLostBeforeReset(c.session.now(), r.Delivery)
-		q.BlockUntil(c.sub.replayCallers.blockedUntil) // The crash may have lost a later batch too.
+		q.BlockOrderedUntil(c.sub.replayCallers.blockedUntil) // The crash may have lost a later batch too.
 	}
 }
 

@@ -45,7 +45,7 @@ func (s *session) withStartedSub(
 	use := func(g *group) (err error) {
 		sub := g.subs[topic]
 		if sub == nil && hasStart {
-			sub, err = g.subscribe(snapshot.Subscription{Topic: topic})
+			sub, err = g.addSubWithinQuota(snapshot.Subscription{Topic: topic})
 		}
 		if found = sub != nil && (hasStart || !sub.onlyRetries); !found {
 			return err

@@ -63,8 +63,8 @@ func (q *queue) forSnapshot() snapshot.Queue {
 	return snapshot.Queue{Queue: &q.Queue, Source: q.source, ID: q.id}
 }
 
-// queuesOf takes over the queues of a decoded subscription.
-func queuesOf(x snapshot.Subscription) (queues []*queue) {
+// queuesFromSnapshot takes over the queues of a decoded subscription.
+func queuesFromSnapshot(x snapshot.Subscription) (queues []*queue) {
 	for _, q := range x.Queues {
 		queues = append(queues, &queue{Queue: *q.Queue, source: q.Source, id: q.ID})
 	}
@@ -73,8 +73,8 @@ func queuesOf(x snapshot.Subscription) (queues []*queue) {
 
 func (sub *subscription) topic() string { return sub.topicsBySource[receipt.Original] }
 
-// subscribe adds a topic to the group, with the queues that a snapshot has of it.
-func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
+// addSubWithinQuota adds a topic to the group, with the queues that a snapshot has of it.
+func (g *group) addSubWithinQuota(x snapshot.Subscription) (*subscription, error) {
 	if err := g.session.quotaOf(x.Topic).take("subscriptions"); err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
 func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	s, topic := g.session, x.Topic
 	sub := &subscription{
-		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesOf(x), lastRetryLogEnd: x.LastRetryLogEnd,
+		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesFromSnapshot(x), lastRetryLogEnd: x.LastRetryLogEnd,
 	}
 	g.subs[topic], sub.topicsBySource[receipt.Original] = sub, topic
 	if sub.isLite() {
@@ -144,7 +144,7 @@ func (sub *subscription) ensureQueue(source receipt.Source, id int32) *queue {
 	i, known := sub.queueIndex(source, id)
 	if !known {
 		q := &queue{source: source, id: id}
-		q.BlockUntil(sub.replayCallers.blockedUntil)
+		q.BlockOrderedUntil(sub.replayCallers.blockedUntil)
 		sub.queues = slices.Insert(sub.queues, i, q)
 		clear(sub.appliedTables[:])
 	}
@@ -251,7 +251,7 @@ func (sub *subscription) warnIfStuck(now int64) {
 }
 
 func (sub *subscription) sweep(now int64, out *sweepResult) {
-	if sub.isLiteExpired(now) {
+	if sub.shouldDropLite(now) {
 		sub.drop()
 		return
 	}

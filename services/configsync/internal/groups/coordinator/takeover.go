@@ -27,10 +27,10 @@ const pollInterval = 10 * time.Millisecond
 
 // foundSnapshots holds the snapshots that a session starts from.
 type foundSnapshots struct {
-	newest      *snapshot.Snapshot   // the snapshot that knows most of what leaders have done
-	sameEpoch   []*snapshot.Snapshot // its epoch's other snapshots, which may come from acting masters
-	all         []*snapshot.Snapshot // the snapshots of all epochs
-	silentPeers []string             // the peers that can hide a newer snapshot, or a divergent master's
+	newest        *snapshot.Snapshot   // the snapshot that knows most of what leaders have done
+	othersOfEpoch []*snapshot.Snapshot // its epoch's other snapshots, which may come from acting masters
+	all           []*snapshot.Snapshot // the snapshots of all epochs
+	silentPeers   []string             // the peers that can hide a newer snapshot, or a divergent master's
 	// mayBeOutdated says that a master may have served consumers after the newest snapshot.
 	mayBeOutdated bool
 }
@@ -87,7 +87,7 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 	state := s.decodeForLocalLog(from, shared, role)
 	s.groupMeta.Inherit(&state.Meta)
 	s.mergeBroadcasterRewinds(found.all, from.Epochs)
-	s.mergeSnapshots(state, found.sameEpoch, shared, role)
+	s.mergeSnapshots(state, found.othersOfEpoch, shared, role)
 	if err := s.markInheritedRangesLost(ctx, from); err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 	if s.hasMissedOtherSite(from) {
 		s.classic.IgnoreRosters()
 	}
-	s.lite.snapshotOrigin = s.liteSnapshotOrigin(found)
+	s.lite.inheritedSnapshot = s.describeInheritedSnapshot(found)
 	s.resumeSubscriptions(state, missedGeneration)
 	s.resumeLiteGroups(&state.Lite)
 	if from.LastDeliveryID > 0 { // Skip the numbers that a crash has lost, or that other sessions may use.
@@ -196,7 +196,7 @@ func (s *session) rewindForLostRetries(st *snapshot.State, shared int64, role st
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each retry, so the next master has it even if this acting master does not.
 		if x.LastRetryLogEnd <= shared &&
-			(role.HasFailover && !followsOtherSite(role) || !s.owner.lacksLogUpTo(x.LastRetryLogEnd)) {
+			(role.HasFailover && !isSlaveOfOtherSite(role) || !s.owner.lacksLogUpTo(x.LastRetryLogEnd)) {
 			continue
 		}
 		x.LastRetryLogEnd = 0

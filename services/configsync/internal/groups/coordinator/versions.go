@@ -26,7 +26,7 @@ func (c *Coordinator) latestVersion() snapshotVersion {
 	return snapshotVersion{s.Epochs.Last().ID, s.Version}
 }
 
-func (c *Coordinator) localVersion() replica.Version { return c.latestVersion().forReplica() }
+func (c *Coordinator) latestReplicaVersion() replica.Version { return c.latestVersion().forReplica() }
 
 // recordSavedSnapshot publishes which snapshot is on this follower's disk. It runs between two fetches, as the file may
 // show an unwritten snapshot at other times.

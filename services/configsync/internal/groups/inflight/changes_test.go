@@ -89,7 +89,7 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	case 9:
 		q.EndRecoveryWait(w.now)
 	case 10:
-		q.BlockUntil(w.now + 100)
+		q.BlockOrderedUntil(w.now + 100)
 	case 11:
 		q.AcknowledgeLostDelivery(offset, w.delivery+1)
 	case 12:

@@ -103,7 +103,7 @@ func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
 func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 	holds := l.heldCount > 0
 	flags := packBits(holds, l.Ordered, l.hasSettlement, l.workStarted, l.endedInOutage,
-		holds && l.acksUncertainSince > 0, holds && l.arriveBy > 0)
+		holds && l.acksUncertainSince > 0, holds && l.arrivalDeadline > 0)
 	b = appendNumbers(binary.AppendUvarint(b, l.DeliveryID), flags)
 	if !w.OldFormat {
 		l.snapshotWriter, l.isDirty = w, false
@@ -112,7 +112,7 @@ func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 		return b
 	}
 	b = appendNumbers(binary.AppendUvarint(b, l.AttemptID), l.InvisibleMs, l.MaxRenewMs, int64(l.MaxAttempts),
-		int64(l.poisonSuspicion), int64(l.sentCount), int64(l.ackCount), w.Now-l.idleSince(), l.arriveBy-w.Now)
+		int64(l.poisonSuspicion), int64(l.sentCount), int64(l.ackCount), w.Now-l.idleSince(), l.arrivalDeadline-w.Now)
 	if !w.OldFormat && l.acksUncertainSince > 0 {
 		b = appendNumbers(b, w.Now-l.acksUncertainSince)
 	}
@@ -240,9 +240,9 @@ func (r *Reader) readLease() *Lease {
 	l.AttemptID, l.InvisibleMs, l.MaxRenewMs = r.Uvarint(math.MaxUint64), r.readInt(maxLeft), r.readInt(maxSaved)
 	l.MaxAttempts, l.poisonSuspicion, l.sentCount, l.ackCount = r.readInt32(), r.readSuspicion(), r.readInt32(),
 		r.readInt32()
-	l.lastWorkAt, l.arriveBy, l.acksUncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
+	l.lastWorkAt, l.arrivalDeadline, l.acksUncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
 	if left := r.readInt(maxLeft); set(6) {
-		l.arriveBy = r.WrittenAt + left
+		l.arrivalDeadline = r.WrittenAt + left
 	}
 	if set(5) {
 		l.acksUncertainSince = r.WrittenAt

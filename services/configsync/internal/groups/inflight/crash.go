@@ -7,8 +7,8 @@ package inflight
 // maxGap bounds the offsets that a report about an unknown delivery opens.
 const maxGap = 10_000
 
-// BlockUntil keeps an ordered queue from leasing any message before a time.
-func (q *Queue) BlockUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
+// BlockOrderedUntil keeps an ordered queue from leasing any message before a time.
+func (q *Queue) BlockOrderedUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
 
 // EndRecoveryWait ends the wait after a crash. It is called when all reports that the crash has lost were made again.
 func (q *Queue) EndRecoveryWait(hold int64) {

@@ -45,8 +45,8 @@ func (e *entry) deadline() int64 {
 	case l.autoRenews():
 		end = max(end, min(l.Member.SeenAt+l.InvisibleMs, l.idleSince()+l.MaxRenewMs))
 	}
-	if l.arriveBy > 0 {
-		end = min(end, l.arriveBy)
+	if l.arrivalDeadline > 0 {
+		end = min(end, l.arrivalDeadline)
 	}
 	switch idle := max(l.idleSince(), l.acksUncertainSince); {
 	case l.acksUncertainSince == 0:
@@ -62,9 +62,9 @@ func (e *entry) deadline() int64 {
 	return end
 }
 
-// expire makes the entries due whose time is over. It runs only when a member asks for messages, so that members keep
+// markTimedOutDue makes the entries due whose time is over. It runs only when a member asks for messages, so that members keep
 // their leases over a time in which none of them could reach the coordinator.
-func (q *Queue) expire(now int64) {
+func (q *Queue) markTimedOutDue(now int64) {
 	if q.nextDeadline > now {
 		return
 	}
@@ -157,10 +157,10 @@ func (l *Lease) isMessageAtFault(now int64) bool {
 	switch {
 	case l.poisonSuspicion >= isolated:
 		return true
-	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.SeenAt > l.arriveBy-trialTime:
+	case l.arrivalDeadline > 0 && l.arrivalDeadline <= now && m != nil && m.SeenAt > l.arrivalDeadline-trialTime:
 		return false // the member has outlived its connection, so the answer was lost
 	case !l.autoRenews():
 		return last
 	}
-	return m.heldOneMessage || last && l.workStarted && m.SeenAt+l.InvisibleMs > now // The last message may hang.
+	return m.lastHeldOnlyOne || last && l.workStarted && m.SeenAt+l.InvisibleMs > now // The last message may hang.
 }

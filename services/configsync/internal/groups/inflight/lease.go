@@ -15,7 +15,7 @@ type Member struct {
 	deliveredCount      int64         // how many messages it has ever got
 	startedMessages     int64         // deliveredCount at the end of the latest lease that it has reported about
 	heldCount           int
-	heldOneMessage      bool   // it held exactly one message when it last got or reported one
+	lastHeldOnlyOne     bool   // it held exactly one message when it last got or reported one
 	suspectLease        *Lease // its latest lease of a suspect message
 }
 
@@ -41,7 +41,7 @@ type Lease struct {
 
 	heldCount, sentCount, ackCount int32 // numbers of messages
 	lastWorkAt                     int64 // when it was sent, or last known to be worked on
-	arriveBy                       int64 // it ends then, unless it is known to have arrived; 0: it has
+	arrivalDeadline                int64 // it ends then, unless it is known to have arrived; 0: it has
 	acksUncertainSince             int64 // a crash may have lost reports about it; 0: none was lost
 	memberMessagesBefore           int64 // Member.deliveredCount at the start of the lease
 	leasedAt                       int64 // 0: an earlier coordinator has given the lease
@@ -67,7 +67,7 @@ func (l *Lease) addMessage() {
 		}
 	}
 	m.deliveredCount, m.heldCount = m.deliveredCount+1, m.heldCount+1
-	m.heldOneMessage = m.heldCount == 1
+	m.lastHeldOnlyOne = m.heldCount == 1
 }
 
 // releaseMessage records that the lease holds one message less.
@@ -90,7 +90,7 @@ func (l *Lease) releaseMessage() {
 // member has the whole lease then, and has begun the older ones. Answers that were on their way together may have
 // overtaken each other, so they say nothing about each other.
 func (l *Lease) recordSettlement(now int64) {
-	l.hasSettlement, l.workStarted, l.arriveBy, l.lastWorkAt = true, true, 0, now
+	l.hasSettlement, l.workStarted, l.arrivalDeadline, l.lastWorkAt = true, true, 0, now
 	if l.hasShortRecoveryWait && l.acksUncertainSince > 0 {
 		l.acksUncertainSince = now
 	}
@@ -103,7 +103,7 @@ func (l *Lease) recordSettlement(now int64) {
 		return
 	}
 	m.lastSettledAt, m.startedMessages = now, max(m.startedMessages, l.memberMessagesBefore+int64(l.sentCount))
-	m.heldOneMessage = m.heldCount == 1
+	m.lastHeldOnlyOne = m.heldCount == 1
 	for ; m.firstUnstartedLease != nil; m.firstUnstartedLease = m.firstUnstartedLease.Next() {
 		older, _ := m.firstUnstartedLease.Value.(*Lease)
 		if older != l && !older.workStarted && older.leasedAt+reorderWindow > l.leasedAt ||

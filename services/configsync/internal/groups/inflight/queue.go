@@ -143,7 +143,7 @@ func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 		for i := range q.openEntries {
 			if e := &q.openEntries[i]; q.ordered && e.isHeld() && e.deadline() > now {
 				q.heldCountAtReset, q.heldOffsetsAtReset = q.heldCountAtReset+1, append(q.heldOffsetsAtReset, e.offset)
-				q.BlockUntil(now + waitAfterReset)
+				q.BlockOrderedUntil(now + waitAfterReset)
 			}
 		}
 		q.MarkUnsaved()
@@ -160,7 +160,7 @@ func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
 	if q.heldCountAtReset == 0 || delivery != q.lastDeliveryID {
 		return
 	}
-	q.BlockUntil(now + waitAfterReset)
+	q.BlockOrderedUntil(now + waitAfterReset)
 	if i := slices.Index(q.heldOffsetsAtReset, offset); i >= 0 {
 		q.heldCountAtReset, q.heldOffsetsAtReset = q.heldCountAtReset-1, slices.Delete(q.heldOffsetsAtReset, i, i+1)
 	}

@@ -21,8 +21,8 @@ func (r *Reader) Resume() {
 	for _, delivery := range slices.Sorted(maps.Keys(r.leases)) {
 		l := r.leases[delivery]
 		l.lastWorkAt = r.Now - max(0, r.WrittenAt-l.idleSince()) - max(r.SnapshotAge, 0)
-		if l.arriveBy > 0 {
-			l.arriveBy = max(r.rebasedDeadline(l.arriveBy-r.WrittenAt), r.Now+UnsentTimeout)
+		if l.arrivalDeadline > 0 {
+			l.arrivalDeadline = max(r.rebasedDeadline(l.arrivalDeadline-r.WrittenAt), r.Now+UnsentTimeout)
 		}
 		if l.spansEarlierCrash = l.acksUncertainSince > 0; l.spansEarlierCrash || r.AfterCrash {
 			l.acksUncertainSince = r.Now

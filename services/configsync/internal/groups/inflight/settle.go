@@ -42,8 +42,8 @@ func (q *Queue) ProlongWhileSending(now, offset int64, delivery uint64) {
 	case e == nil:
 	case e.phase < sent:
 		e.dueAt = now + UnsentTimeout
-	case e.phase == sent && e.lease.arriveBy > 0:
-		e.lease.arriveBy = now + ArrivalTimeout
+	case e.phase == sent && e.lease.arrivalDeadline > 0:
+		e.lease.arrivalDeadline = now + ArrivalTimeout
 	}
 }
 
@@ -56,7 +56,7 @@ func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Settl
 	}
 	l := e.lease
 	if !arrived && !l.hasSettlement {
-		l.arriveBy = now + ArrivalTimeout
+		l.arrivalDeadline = now + ArrivalTimeout
 	}
 	result = Unchanged
 	if e.countAttempt() {
@@ -70,7 +70,7 @@ func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Settl
 // MarkArrived records that the member has got a delivery.
 func (q *Queue) MarkArrived(offset int64, delivery uint64) {
 	if e, _ := q.entryOfDelivery(offset, delivery); e != nil {
-		e.lease.arriveBy = 0
+		e.lease.arrivalDeadline = 0
 	}
 }
 

@@ -57,8 +57,8 @@ func (q *Queue) RepeatReceive(now int64, l *Lease) (runs []LeasedRange) {
 		switch held := e.isHeld() && e.lease.AttemptID == l.AttemptID && e.deadline() > now; {
 		case held && e.phase == sent:
 			e.dueAt = now + e.lease.InvisibleMs
-			if e.lease.arriveBy > 0 {
-				e.lease.arriveBy = now + ArrivalTimeout
+			if e.lease.arrivalDeadline > 0 {
+				e.lease.arrivalDeadline = now + ArrivalTimeout
 			}
 		case held:
 			e.phase, e.dueAt = repeated, now+UnsentTimeout
@@ -103,7 +103,7 @@ func (q *Queue) leasableNewCount(maxOpen int32) int {
 // prepareToLease reports whether the queue may have a message for a lease now.
 func (q *Queue) prepareToLease(now int64, l *Lease) bool {
 	q.ordered = l.Ordered || q.ordered && len(q.openEntries) > 0
-	q.expire(now)
+	q.markTimedOutDue(now)
 	if q.holdsRemovedMessage {
 		q.finishBelowMin()
 	}
@@ -176,7 +176,7 @@ func (q *Queue) IsOffsetDue(now, offset int64) (isDue, goesAlone bool) {
 	if offset >= q.end || now < q.pausedUntil {
 		return false, false
 	}
-	q.expire(now)
+	q.markTimedOutDue(now)
 	if i, open := q.findEntry(offset); open {
 		return q.openEntries[i].phase == due, q.openEntries[i].poisonSuspicion > 0
 	}

@@ -45,7 +45,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	}
 	resp := &configsyncv1.ResetResponse{Offsets: saved.moves}
 	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
-		resp.UnconfirmedPeers = s.Coordinator.ReplicateReset(ctx, saved.resets[0], saved.resetEpoch)
+		resp.UnconfirmedPeers = s.Coordinator.ApplyAndReplicateReset(ctx, saved.resets[0], saved.resetEpoch)
 	}
 	return resp, nil
 }

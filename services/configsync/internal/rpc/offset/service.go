@@ -69,8 +69,8 @@ type StorageQueues interface {
 type Coordinator interface {
 	// ObserveSelfCommit records a consumer that commits offsets by itself.
 	ObserveSelfCommit(group string)
-	// ReplicateReset returns the peers that have not saved a reset in time.
-	ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
+	// ApplyAndReplicateReset returns the peers that have not saved a reset in time.
+	ApplyAndReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
 	// ApplyReset lets the consumers of a group follow a reset.
 	ApplyReset(group string, resetEpoch uint32)
 	// CheckSession returns an error unless the coordinator with this number serves. CommitAsActingMaster commits at an
