@@ -307,6 +307,7 @@ func (am *actingMaster) actingMasterFacts(ctx context.Context, q groupQueue) (*p
 	am.mu.RUnlock()
 	role := am.opts.StorageRole()
 	return &position.ActingMaster{
-		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.afterCrash, MasterWasAtOtherSite: isSlaveOfOtherSite(role),
+		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.afterCrash,
+		MasterWasAtOtherSite: isSlaveOfOtherSite(role),
 	}, nil
 }

@@ -86,21 +86,22 @@ func (ld *leader) hasSilentPeers() bool { return !ld.snapshotPoll.IsComplete() }
 // findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a divergent master, it
 // calls end, and that peer stays silent for the rest of this session.
 func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFunc) {
-	ld.snapshotPoll.RetrySilent(ctx, ld.snapshotPoll.SilentPeers(), newBackoff(), func(ctx context.Context, peer string) bool {
-		other, err := ld.coordinator.fetchAnySnapshot(ctx, peer)
-		switch {
-		case err != nil:
-			return false
-		case other == nil:
-		case ld.isOfDivergentMaster(other):
-			end()
-			return false
-		default:
-			ld.mergeBroadcasterRewinds([]*snapshot.Snapshot{other}, ld.epochHistory)
-		}
-		ld.truncations.peerReturnedAt.Store(time.Now().UnixMilli())
-		return true
-	})
+	ld.snapshotPoll.RetrySilent(ctx, ld.snapshotPoll.SilentPeers(), newBackoff(),
+		func(ctx context.Context, peer string) bool {
+			other, err := ld.coordinator.fetchAnySnapshot(ctx, peer)
+			switch {
+			case err != nil:
+				return false
+			case other == nil:
+			case ld.isOfDivergentMaster(other):
+				end()
+				return false
+			default:
+				ld.mergeBroadcasterRewinds([]*snapshot.Snapshot{other}, ld.epochHistory)
+			}
+			ld.truncations.peerReturnedAt.Store(time.Now().UnixMilli())
+			return true
+		})
 }
 
 // awaitDivergenceCheck keeps a divergent master from replacing its snapshot before the leader has seen it. The wait is

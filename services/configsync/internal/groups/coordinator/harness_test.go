@@ -151,7 +151,8 @@ func (r *rig) start() {
 		StorageRole: r.role, SyncedMasterAddr: func() string { return r.master },
 		MasterLastSeen: func() time.Time { return r.masterLost },
 		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
-		LiteExpirer:    r.expiry, Peers: r.silent, OtherSitePeers: r.standby, SilentAtTakeover: func() []string { return r.silent },
+		LiteExpirer:    r.expiry, Peers: r.silent, OtherSitePeers: r.standby,
+		SilentAtTakeover: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if peer := r.peer.Load(); peer != nil && !time.Now().Before(r.peerUp) {
 				return peer, nil

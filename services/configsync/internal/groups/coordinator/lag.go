@@ -34,7 +34,8 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 // lost before its first commit, nothing else shows which of the removed messages the group was meant to get.
 func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
 	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.BroadcasterID != "" ||
-		!s.owner.countsRetentionLosses() || s.groupMeta.Losses.KnowsStartOffset(q.metaKey(), at.Offset != entry.NoOffset) {
+		!s.owner.countsRetentionLosses() ||
+		s.groupMeta.Losses.KnowsStartOffset(q.metaKey(), at.Offset != entry.NoOffset) {
 		return
 	}
 	firsts, err := s.startOffsets(ctx, q.topic, earliest)

@@ -35,7 +35,7 @@ type liteGroup struct {
 	appliedTables      [2]*table.Table // the tables from which the settings were taken
 	nextLimitWarningAt int64           // the earliest time of the next warning about a limit
 
-	seenChangeCount uint64 // the last value of state.ChangeCount
+	seenChangeCount uint64 // the last value of membership.ChangeCount
 	// lastChangeStamp is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
 	lastChangeStamp int64
 }

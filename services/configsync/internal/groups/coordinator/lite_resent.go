@@ -62,7 +62,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	return nil
 }
 
-// subscribeIfAnyResent reports whether the group has unfinished resent messages. If so, it subscribes to and indexes them.
+// subscribeIfAnyResent subscribes to and indexes the group's unfinished resent messages. It reports whether it has.
 func (lg *liteGroup) subscribeIfAnyResent() bool {
 	g, topic := lg.group, receipt.Retry.Topic(lg.group.name, lg.parent)
 	g.session.mu.RLock()

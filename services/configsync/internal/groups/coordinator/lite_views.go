@@ -46,7 +46,7 @@ func (c *Coordinator) LiteTopicsInUse(group, parent string) map[string]bool {
 	return names
 }
 
-// LiteEndAndGroups adds to each of these lite topics its subscribers in a group, and what is in flight there.
+// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag) {
 	c.viewLiteGroup(group, parent, func(lg *liteGroup) {
 		now := lg.group.session.now()

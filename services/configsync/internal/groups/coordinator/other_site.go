@@ -21,8 +21,8 @@ func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 	return s.siteChangesSince(from) > 1
 }
 
-// otherSiteMayHandOver reports whether the other site may have a last snapshot for this node. A master that has restarted
-// before it led in its generation no longer knows whether that began with a planned switch.
+// otherSiteMayHandOver reports whether the other site may have a last snapshot for this node. A master that has
+// restarted before it led in its generation no longer knows whether that began with a planned switch.
 func otherSiteMayHandOver(role storageclient.Role, own *snapshot.Snapshot) bool {
 	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.MasterHistory.Last().Epoch)-1
 	return role.SiteStatus.GetSwitched() || hasNotLed && role.Succession.GetSameNode()

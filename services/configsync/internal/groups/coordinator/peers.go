@@ -258,7 +258,7 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	})
 }
 
-// ApplyAndReplicateReset is ApplyReset that also waits for the peers to save the reset. It returns the peers that have not.
+// ApplyAndReplicateReset calls ApplyReset and waits for the peers to save the reset. It returns those that have not.
 func (c *Coordinator) ApplyAndReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
 	if c.opts.Storage == nil {
 		return nil

@@ -112,8 +112,8 @@ func (sc *changedOffsetScanner) next(offsets *table.Table, now time.Time) (_ ite
 	return offsets.Ascend(""), before.resetEpoch
 }
 
-// announceResetsAndFindHolds tells classic consumers of the resets that came by an import or from a peer, and offers the lite topics
-// that were reset after the reset epoch seen. It reports whether an offset is held.
+// announceResetsAndFindHolds tells classic consumers of the resets that came by an import or from a peer, and offers
+// the lite topics that were reset after the reset epoch seen. It reports whether an offset is held.
 func (ld *leader) announceResetsAndFindHolds(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
 		held = held || e.IsHeldOffset()

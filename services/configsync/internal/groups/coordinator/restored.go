@@ -26,8 +26,8 @@ const (
 	unknownTime = 0
 )
 
-// StartAndProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is reset,
-// and the second with the result of ExportProgress. Lite topics come and go too often to count.
+// StartAndProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is
+// reset, and the second with the result of ExportProgress. Lite topics come and go too often to count.
 func (c *Coordinator) StartAndProgressVersions() (starts uint64, progress int64) {
 	for key, offsets := range c.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
 		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.HasAnyOffset() {

@@ -98,7 +98,7 @@ type groupStart struct {
 	position configsyncv1.StartPosition
 	// sinceTime is a time from which it gets all messages, as when it has started in another broker group; may be nil.
 	sinceTime *int64
-	// skipsArchive says that since is a precaution and no wish of the group, so it does not reach into the archive.
+	// skipsArchive says that sinceTime is only a precaution, so it does not reach into the archive.
 	skipsArchive bool
 	// classicOffsets has the offsets at which a classic consumer has begun already, by queue.
 	classicOffsets map[int32]int64

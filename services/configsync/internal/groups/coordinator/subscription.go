@@ -63,7 +63,6 @@ func (q *queue) forSnapshot() snapshot.Queue {
 	return snapshot.Queue{Queue: &q.Queue, Source: q.source, ID: q.id}
 }
 
-// queuesFromSnapshot takes over the queues of a decoded subscription.
 func queuesFromSnapshot(x snapshot.Subscription) (queues []*queue) {
 	for _, q := range x.Queues {
 		queues = append(queues, &queue{Queue: *q.Queue, source: q.Source, id: q.ID})
@@ -81,11 +80,12 @@ func (g *group) addSubWithinQuota(x snapshot.Subscription) (*subscription, error
 	return g.addSubscription(x), nil
 }
 
-// addSubscription is subscribe for a subscription that its quota counts already.
+// addSubscription is addSubWithinQuota for a subscription that its quota counts already.
 func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	s, topic := g.session, x.Topic
 	sub := &subscription{
-		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesFromSnapshot(x), lastRetryLogEnd: x.LastRetryLogEnd,
+		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesFromSnapshot(x),
+		lastRetryLogEnd: x.LastRetryLogEnd,
 	}
 	g.subs[topic], sub.topicsBySource[receipt.Original] = sub, topic
 	if sub.isLite() {

@@ -82,8 +82,9 @@ func (rs *Broadcasters) MergeMissing(others *Broadcasters) {
 	}
 }
 
-// MergeRewinds takes over another coordinator's rewinds if they began at a higher offset than the known ones. A client
-// keeps the offset from before a rewind in its file, whichever log prevails.
+// MergeRewinds copies another coordinator's record that a consumer was sent back, if it was sent back from a higher
+// offset than is known here. The lower of the two targets is kept. The record is needed even if that coordinator's log
+// was given up, because the client's offset file may still have the offset from before the rewind.
 func (rs *Broadcasters) MergeRewinds(others *Broadcasters) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

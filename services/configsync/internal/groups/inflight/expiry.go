@@ -62,8 +62,8 @@ func (e *entry) deadline() int64 {
 	return end
 }
 
-// markTimedOutDue makes the entries due whose time is over. It runs only when a member asks for messages, so that members keep
-// their leases over a time in which none of them could reach the coordinator.
+// markTimedOutDue makes the entries due whose time is over. It runs only when a member asks for messages, so that
+// members keep their leases over a time in which none of them could reach the coordinator.
 func (q *Queue) markTimedOutDue(now int64) {
 	if q.nextDeadline > now {
 		return
