@@ -61,7 +61,7 @@ func contentOf(file string) []byte {
 	return content
 }
 
-// expiryPerFile returns nil if the PEM text has no certificate. A CA does not count if the text also has its renewal,
+// firstToExpire returns nil if the PEM text has no certificate. A CA does not count if the text also has its renewal,
 // which vouches for the same certificates.
 func firstToExpire(text []byte) (first *x509.Certificate) {
 	var all []*x509.Certificate
