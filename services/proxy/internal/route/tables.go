@@ -227,8 +227,8 @@ func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []erro
 	return unknown
 }
 
-// requiredFreshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down while
-// others serve.
+// requiredFreshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down
+// while others serve.
 func (c *Cluster) requiredFreshnessAt(b *Broker, f requiredFreshness) requiredFreshness {
 	if f != alwaysFresh && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
 		return cachedOnly

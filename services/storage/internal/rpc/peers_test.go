@@ -58,7 +58,7 @@ func TestPeersLoseNothing(t *testing.T) {
 		ProcessID: 5, SourceIP: "127.0.0.1", SupportsTLS: true, AnswersWithProcessID: true,
 	}
 	full := promise
-	full.ToOtherSite, full.IdentifyOnly, full.MustSaveTableVersion = true, true, true // These choose how the call is made.
+	full.ToOtherSite, full.IdentifyOnly, full.MustSaveTableVersion = true, true, true // These choose the kind of call.
 	for _, v := range []any{l.state, l.state.Ballot, l.answer, full, follow, site} {
 		for rv, i := reflect.ValueOf(v), 0; i < rv.NumField(); i++ {
 			if rv.Field(i).IsZero() {

@@ -75,7 +75,7 @@ func (k *SavedRange) partToCopy(q *mappedfile.Queue) (f *mappedfile.File, from, 
 	return f, k.From - f.Start(), min(k.To, f.End()) - f.Start()
 }
 
-// canResumeCopy reports whether the folder of k has only the beginning of what Save copies, and sets k.copiedBytes.
+// canResumeCopy reports whether k's folder has only the beginning of SavePartialFile's copy, and sets k.copiedBytes.
 func (k *SavedRange) canResumeCopy(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error) {
 	infos, err := fsys.ReadDir(k.dir(root))
 	if err != nil || len(infos) == 0 {
@@ -137,8 +137,8 @@ func CheckRollbackLimit(fsys vfs.FS, root string, k SavedRange, limit int64) err
 	return nil
 }
 
-// SavePartialFile copies, durably, what Apply cannot move into the range's folder: the part of a file whose beginning stays. When
-// it fails it removes the folder that it made.
+// SavePartialFile copies, durably, what Apply cannot move into the range's folder: the part of a file whose beginning
+// stays. When it fails it removes the folder that it made.
 func SavePartialFile(fsys vfs.FS, root string, q *mappedfile.Queue, k SavedRange) error {
 	err := k.copyPart(fsys, root, q)
 	if err == nil {

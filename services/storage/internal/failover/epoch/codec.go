@@ -77,7 +77,7 @@ var lineageKeys = [...]string{
 type lineageParser struct {
 	lineage      Lineage
 	expectedKeys []string // the keys that the file's version has
-	keysRead     int      // lines read
+	keysRead     int
 	done         bool
 }
 

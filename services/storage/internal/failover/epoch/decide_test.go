@@ -339,7 +339,7 @@ func TestOutrankedAndContested(t *testing.T) {
 	}
 }
 
-func TestDecideDrain(t *testing.T) {
+func TestDrainRefusal(t *testing.T) {
 	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1), entryOf(3, 70, 3)}}
 	slave := l
 	slave.Role = RoleSlave

@@ -23,8 +23,8 @@
 //	   │  ▼                                                   ▼
 //	   └─ promoted ◀──────────────── slave ◀──────────────────┘ demoted
 //
-// The deciding functions: DecideLead (may this node be master), DrainRefusal (does it hand over), DecidePromise (may the
-// caller be), DecideFollow (the upstream's side of a Follow), DecideFollowPlan (the slave's),
+// The deciding functions: DecideLead (may this node be master), DrainRefusal (does it hand over), DecidePromise
+// (may the caller be), DecideFollow (the upstream's side of a Follow), DecideFollowPlan (the slave's),
 // DecideFollowWithoutPromise (a node that has forgotten what it promised), AfterPeerPoll (what a master learns from its
 // peers), Outranked, and ReadableEnd. They return data: the Lineage to save first, and what to do after that.
 //

@@ -248,8 +248,8 @@ func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, boo
 		follows && !e.isCandidate && e.priorityNow(s) > 0 && e.isQuorum(s, peers)
 }
 
-// DecideCandidateStep decides what a candidate does with the answers to its request for promises: after LeadCopy, which uses
-// SlaveState.CopySource, it decides again on the same answers. LeadWait ends the candidacy after RoundTimeout.
+// DecideCandidateStep decides what a candidate does with the answers to its request for promises: after LeadCopy, which
+// uses SlaveState.CopySource, it decides again on the same answers. LeadWait ends the candidacy after RoundTimeout.
 func DecideCandidateStep(s LeadFacts) LeadDecision { return disabledRules(0).decideCandidateStep(s) }
 
 func (w disabledRules) decideCandidateStep(s LeadFacts) LeadDecision {

@@ -438,7 +438,9 @@ func (n *timedNode) askSuccessors(peers []int) bool {
 			continue
 		}
 		_, ok := p.e.DecideTakeOver(p.self(), n.lin.Epochs.Last().Key())
-		if reason, _ := DrainRefusal(n.lin, n.writable, DrainRequest{Epoch: p.lin.Epochs.Last().Key()}); ok && reason == "" {
+		if reason, _ := DrainRefusal(n.lin, n.writable, DrainRequest{
+			Epoch: p.lin.Epochs.Last().Key(),
+		}); ok && reason == "" {
 			p.phase, p.deadline, n.drainEnd = draining, p.clock+timedTimeout/2, n.clock+timedTimeout/2
 			return true
 		}

@@ -70,7 +70,7 @@ func (m *Manager) callActor(ctx context.Context, in actorMessage) error {
 	}
 }
 
-// callActorNoCancel sends an input that cannot fail, even after ctx ends. Tasks do not use it: the actor may wait for them.
+// callActorNoCancel is for an input that cannot fail. Tasks do not use it: the actor may wait for them.
 func (m *Manager) callActorNoCancel(ctx context.Context, in actorMessage) {
 	_ = m.callActor(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
 }

@@ -158,7 +158,9 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 	req.IsElection = !el.isHandover
 	var deadline time.Duration
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { deadline = e.PromiseTimeout(s) })
-	r := m.collectPromises(ctx, req, deadline, func(r pollResult) epoch.LeadDecision { return m.decideCandidateStep(el, r) })
+	r := m.collectPromises(ctx, req, deadline, func(r pollResult) epoch.LeadDecision {
+		return m.decideCandidateStep(el, r)
+	})
 	for {
 		d := m.decideCandidateStep(el, r)
 		switch d.Action {

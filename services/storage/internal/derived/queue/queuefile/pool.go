@@ -165,7 +165,7 @@ func (e *handle) unlinkFromLRU() {
 	e.prev.next, e.next.prev = e.next, e.prev
 }
 
-// takeOldestIdle takes out the least recently used file when more than most are open; the caller closes it. p.mu is held.
+// takeOldestIdle takes out the least recently used file if more than most are open; the caller closes it. p.mu is held.
 func (p *Pool) takeOldestIdle(most int) *handle {
 	if len(p.open) <= most || p.idleCount == 0 {
 		return nil
