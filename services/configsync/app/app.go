@@ -176,7 +176,7 @@ func (a *app) openStorage() error {
 	a.source = storageclient.NewRoleWatcher(storageclient.WatcherOptions{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, OwnAddress: c.Advertise,
 		StatusInterval: c.Storage.Interval, SilenceTimeout: c.Storage.Timeout, RunsDrill: c.Drill,
-		LogID: a.logID, Log: a.env.Logger,
+		LogIDToUpdate: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storageclient.New(conn)
 	a.queues.FindInProcess = groupnode.QueueReaderFinder(a.env.Machine.Network, c.Storage.Address)
@@ -305,7 +305,7 @@ func (a *app) openServer() error {
 	discovery := rpc.NewDiscovery(a.describe)
 	a.upgradeGate = a.newGate(discovery)
 	topics := rpc.NewTopicService(a.registry, a.deleter.DeleteTopic, a.role)
-	topics.TableSource, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check,
+	topics.TableTrustLevel, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check,
 		a.queues.CheckRetention
 	topics.OnDeleted, topics.FinishLiteDeletion = a.groups.RemoveLiteTopicsOf, a.groups.RemoveLeftoverLiteTopics
 	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.NotifyGroupOfReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset

@@ -60,7 +60,7 @@ func TestCheckBringsALittleDelta(t *testing.T) {
 func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 	t.Parallel()
 	f := newFakeMaster(t)
-	v := entry.Version{State: 1, Counter: 10, Timestamp: 1000}
+	v := entry.Version{Epoch: 1, Counter: 10, Timestamp: 1000}
 	for _, k := range entry.Kinds() {
 		f.tables[k] = decoded(t, k, v, 50)
 	}

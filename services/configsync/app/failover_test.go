@@ -126,10 +126,10 @@ func TestSlaveAwaitsThePoll(t *testing.T) {
 		w.net.deaf[0].Store(true)
 		w.nodes[0].role.set(storageclient.Role{Epoch: 2})
 		l := epochs.History{w.lineage.Last(), {Epoch: 2, Start: 150, ID: 7}}
-		w.nodes[1].role.set(storageclient.Role{IsWritableMaster: true, Epoch: 2, MasterHistory: l})
+		w.nodes[1].role.set(storageclient.Role{IsWritableMaster: true, Epoch: 2, HistoryIfMaster: l})
 		w.nodes[1].start()
 		<-time.After(5 * time.Second)
-		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.FollowedEpoch() != 2 || v.State != 1 {
+		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.FollowedEpoch() != 2 || v.Epoch != 1 {
 			w.t.Errorf("it follows epoch %d, with offsets at %v", old.syncer.FollowedEpoch(), v)
 		}
 		w.net.deaf[0].Store(false)

@@ -77,7 +77,7 @@ func (w *world) promote(to int, dark bool) {
 			n.role.set(storageclient.Role{Epoch: w.epoch})
 		}
 	}
-	w.nodes[to].role.set(storageclient.Role{IsWritableMaster: true, Epoch: w.epoch, MasterHistory: w.lineage, LogID: 7})
+	w.nodes[to].role.set(storageclient.Role{IsWritableMaster: true, Epoch: w.epoch, HistoryIfMaster: w.lineage, LogID: 7})
 }
 
 // simNode is a node with its disk; its processes come and go.
@@ -170,7 +170,7 @@ func (r *simRole) Role() storageclient.Role {
 	return r.role
 }
 
-func (r *simRole) Changed() *watermark.Mark { return r.changed }
+func (r *simRole) RoleChangeCount() *watermark.Mark { return r.changed }
 
 func (r *simRole) set(x storageclient.Role) {
 	r.mu.Lock()

@@ -76,7 +76,7 @@ func (a *app) topicSource() configsyncv1.TableSource {
 		return configsyncv1.TableSource_TABLE_SOURCE_MASTER
 	}
 	inTouch := a.role.LeadCount().Load() > 0 || !a.upstream.State(entry.Topics).LastSuccess.IsZero() ||
-		a.source.Role().UpstreamAddr != ""
+		a.source.Role().UpstreamStorageAddr != ""
 	if !inTouch || a.missingChanges().Topics {
 		return configsyncv1.TableSource_TABLE_SOURCE_STALE_COPY
 	}
@@ -117,7 +117,7 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	if disk.SaveError != nil && err == nil {
 		err = disk.SaveError
 	}
-	if up := a.source.Role().UpstreamAddr; up != "" && errors.Is(err, syncer.ErrNoMaster) {
+	if up := a.source.Role().UpstreamStorageAddr; up != "" && errors.Is(err, syncer.ErrNoMaster) {
 		err = errdefs.As(err).WithRemedy("the storage %s runs, and no config sync node leads beside the master: start "+
 			"that one, or look at its status. With ha.failover the master hands over by itself; else "+
 			"`tandemctl promote` a storage that has its config sync node", up)

@@ -162,7 +162,7 @@ func tableText(k entry.Kind, version entry.Version, count int) string {
 		field = "offsetTable"
 	}
 	return fmt.Sprintf(`{"dataVersion":{"counter":%d,"stateVersion":%d,"timestamp":%d},"%s":{%s}}`,
-		version.Counter, version.State, version.Timestamp, field, strings.Join(es, ","))
+		version.Counter, version.Epoch, version.Timestamp, field, strings.Join(es, ","))
 }
 
 func decoded(t *testing.T, k entry.Kind, version entry.Version, count int) *table.Table {
@@ -179,7 +179,7 @@ func decoded(t *testing.T, k entry.Kind, version entry.Version, count int) *tabl
 func TestWrongAnswersOfAMaster(t *testing.T) {
 	t.Parallel()
 	f := newFakeMaster(t)
-	v := entry.Version{State: 1, Counter: 10, Timestamp: 1000}
+	v := entry.Version{Epoch: 1, Counter: 10, Timestamp: 1000}
 	for _, k := range entry.Kinds() {
 		f.tables[k] = decoded(t, k, v, 50)
 	}
@@ -192,7 +192,7 @@ func TestWrongAnswersOfAMaster(t *testing.T) {
 		})
 	})
 	before := s.content()
-	next := entry.Version{State: 1, Counter: 11, Timestamp: 2000}
+	next := entry.Version{Epoch: 1, Counter: 11, Timestamp: 2000}
 	for reason, answer := range map[string]func(ctx context.Context, k entry.Kind, have *table.Table, send sender) error{
 		"EMPTY_TABLE": func(ctx context.Context, k entry.Kind, _ *table.Table, send sender) error {
 			return sendAll(ctx, k, decoded(t, k, next, 0), send)
@@ -205,7 +205,7 @@ func TestWrongAnswersOfAMaster(t *testing.T) {
 			return nil
 		},
 		"OLDER_VERSION": func(ctx context.Context, k entry.Kind, _ *table.Table, send sender) error {
-			return sendAll(ctx, k, decoded(t, k, entry.Version{State: 1, Counter: 9, Timestamp: 9000}, 49), send)
+			return sendAll(ctx, k, decoded(t, k, entry.Version{Epoch: 1, Counter: 9, Timestamp: 9000}, 49), send)
 		},
 		"OTHER_CONTENT": func(ctx context.Context, k entry.Kind, _ *table.Table, send sender) error {
 			return sendAll(ctx, k, decoded(t, k, v, 49), send)
@@ -252,7 +252,7 @@ func TestWrongAnswersOfAMaster(t *testing.T) {
 	}
 	f.mu.Lock()
 	for _, k := range entry.Kinds() {
-		f.tables[k] = decoded(t, k, entry.Version{State: 1, Counter: 12, Timestamp: 3000}, 51)
+		f.tables[k] = decoded(t, k, entry.Version{Epoch: 1, Counter: 12, Timestamp: 3000}, 51)
 	}
 	f.mu.Unlock()
 	f.now(nil)
@@ -300,7 +300,7 @@ func TestAStaleMaster(t *testing.T) {
 	t.Parallel()
 	f := newFakeMaster(t)
 	for _, k := range entry.Kinds() {
-		f.tables[k] = decoded(t, k, entry.Version{State: 1, Counter: 10, Timestamp: 1000}, 3)
+		f.tables[k] = decoded(t, k, entry.Version{Epoch: 1, Counter: 10, Timestamp: 1000}, 3)
 	}
 	s := newNode(t, 1, slave, func(c *Config) { c.Epoch = 2 }) // it knows of epoch 2
 	s.cfg.Peers = []string{s.cfg.Listen, f.addr}

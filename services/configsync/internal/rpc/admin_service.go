@@ -192,7 +192,7 @@ func (s *Admin) importAll(
 		}
 		resp.Results = append(resp.Results, &configsyncv1.ImportResult{
 			Kind: syncer.KindToProto(t.Kind()), Added: int64(r.Added), Changed: int64(r.Updated), Deleted: int64(r.Removed),
-			Unchanged: int64(r.Unchanged), Kept: int64(r.KeptHigherOffsets),
+			Unchanged: int64(r.Unchanged), Kept: int64(r.KeptHigherCount),
 		})
 	}
 	return nil

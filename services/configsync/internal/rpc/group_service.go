@@ -78,7 +78,7 @@ var groupFields = []maskField[*groupConfig, *wireGroup]{
 				"begins each lite topic at its first message").WithRemedy("leave it out; subscribe with an offset " +
 				"option, or skip the present messages with `tandemctl offset reset --to next`")
 		}
-		return setAttributes(&c.Attributes, g.GetAttributes(), rocketmq.GroupAttributes())
+		return checkAndSetAttributes(&c.Attributes, g.GetAttributes(), rocketmq.GroupAttributes())
 	}},
 	{"retry_policy_json", func(c *groupConfig, g *wireGroup) error {
 		policy, err := compactJSONObject(g.GetRetryPolicyJson())

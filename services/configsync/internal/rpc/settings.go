@@ -17,8 +17,8 @@ import (
 // This file refuses settings that would not have their effect. Only what a call changes is checked: a table from
 // RocketMQ, an import or an earlier release may have such settings, and its entries must stay changeable.
 
-// setAttributes replaces the attributes of an entry. Unknown names are kept, unless they look misspelt.
-func setAttributes(have *map[string]string, next map[string]string, known rocketmq.Attributes) error {
+// checkAndSetAttributes replaces the attributes of an entry. Unknown names are kept, unless they look misspelt.
+func checkAndSetAttributes(have *map[string]string, next map[string]string, known rocketmq.Attributes) error {
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		if before, had := (*have)[name]; had && before == next[name] {
 			continue
@@ -34,8 +34,8 @@ func setAttributes(have *map[string]string, next map[string]string, known rocket
 	return nil
 }
 
-// allowedAttributes returns the attributes that a topic can have.
-func allowedAttributes(topic string) rocketmq.Attributes {
+// allowedTopicAttributes returns the attributes that a topic can have.
+func allowedTopicAttributes(topic string) rocketmq.Attributes {
 	known := rocketmq.TopicAttributes()
 	if !rocketmq.TakesDedupWindow(topic) {
 		known[rocketmq.AttributeDedupWindow] = rocketmq.Attribute{Check: func(string) error {

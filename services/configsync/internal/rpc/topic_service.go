@@ -34,8 +34,8 @@ type TopicService struct {
 
 	entryService[*topicConfig, *wireTopic]
 	topics TopicTable
-	// TableSource says how far the node's table can be trusted; nil: answers do not say it.
-	TableSource func() configsyncv1.TableSource
+	// TableTrustLevel says how far the node's table can be trusted; nil: answers do not say it.
+	TableTrustLevel func() configsyncv1.TableSource
 	// OnDeleted is called after a topic is deleted, before the answer; may be nil.
 	OnDeleted func(ctx context.Context, name string)
 	// DropBacklog moves the consumer groups past the messages of a deleted topic.
@@ -78,7 +78,7 @@ var topicFields = []maskField[*topicConfig, *wireTopic]{
 	uncheckedField("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
 	uncheckedField("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
 	{"attributes", func(c *topicConfig, t *wireTopic) error {
-		return setAttributes(&c.Attributes, t.GetAttributes(), allowedAttributes(t.GetName()))
+		return checkAndSetAttributes(&c.Attributes, t.GetAttributes(), allowedTopicAttributes(t.GetName()))
 	}},
 }
 
@@ -143,8 +143,8 @@ func (s *TopicService) GetTopic(
 	ctx context.Context, req *configsyncv1.GetTopicRequest,
 ) (*configsyncv1.GetTopicResponse, error) {
 	var source configsyncv1.TableSource
-	if s.TableSource != nil {
-		source = s.TableSource() // before the table is read, which only gets newer
+	if s.TableTrustLevel != nil {
+		source = s.TableTrustLevel() // before the table is read, which only gets newer
 	}
 	e, version, err := s.get(ctx, req.GetName())
 	if errdefs.ClassOf(err) == errdefs.NotFound && source != configsyncv1.TableSource_TABLE_SOURCE_MASTER {

@@ -95,7 +95,7 @@ func (g *LiteUpgradeGate) Check(ctx context.Context) error {
 	s.askedAddrs[self.GetNode().GetAddress()] = true
 	s.askListedNodes(ctx, self)
 	s.pendingCalls.Wait()
-	for name, p := range s.proxies {
+	for name, p := range s.newestProxyReports {
 		if !p.GetKnowsLiteTopics() && !p.GetStopped() {
 			s.notUpgraded["the proxy "+name] = true
 		}
@@ -125,15 +125,15 @@ type upgradeSurvey struct {
 	gate         *LiteUpgradeGate
 	pendingCalls sync.WaitGroup
 
-	mu          sync.Mutex // guards the following
-	askedAddrs  map[string]bool
-	notUpgraded map[string]bool             // the names of the processes that are not upgraded
-	proxies     map[string]*clusterv1.Proxy // the newest report of each proxy
+	mu                 sync.Mutex // guards the following
+	askedAddrs         map[string]bool
+	notUpgraded        map[string]bool             // the names of the processes that are not upgraded
+	newestProxyReports map[string]*clusterv1.Proxy // the newest report of each proxy
 }
 
 func (g *LiteUpgradeGate) newSurvey() *upgradeSurvey {
 	return &upgradeSurvey{
-		gate: g, askedAddrs: map[string]bool{}, notUpgraded: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{},
+		gate: g, askedAddrs: map[string]bool{}, notUpgraded: map[string]bool{}, newestProxyReports: map[string]*clusterv1.Proxy{},
 	}
 }
 
@@ -144,8 +144,8 @@ func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *nodeDescription) 
 	addrs := append(slices.Clone(d.GetNode().GetPeers()), d.GetNode().GetBeside())
 	for _, p := range d.GetProxies() {
 		name := p.GetListen() + " on " + p.GetHost()
-		if other := s.proxies[name]; other == nil || p.GetAge().AsDuration() < other.GetAge().AsDuration() {
-			s.proxies[name] = p
+		if other := s.newestProxyReports[name]; other == nil || p.GetAge().AsDuration() < other.GetAge().AsDuration() {
+			s.newestProxyReports[name] = p
 		}
 		for _, r := range p.GetRoutes() {
 			refused := func(addr string) bool { return p.GetStopped() || slices.Contains(r.GetRefused(), addr) }

@@ -68,8 +68,8 @@ func (q *Client) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expi
 	return resp.GetLiteExpiries(), grpcx.FromStatus(err)
 }
 
-// LiteQueues returns the queues of all lite topics by their names.
-func (q *Client) LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error) {
+// AllLiteQueues returns the queues of all lite topics by their names.
+func (q *Client) AllLiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error) {
 	all := map[string]*storagev1.Queue{}
 	for req := (&storagev1.ListQueuesRequest{WithLite: true, PageSize: 10000}); ; {
 		resp, err := q.listQueues(ctx, req)

@@ -62,13 +62,13 @@ func (q *Client) StoreTimes(ctx context.Context, positions []QueuePosition) ([]i
 
 // HasWaitingRetries reports whether retries of a group's classic consumers wait for their delay.
 func (q *Client) HasWaitingRetries(ctx context.Context, group string) (bool, error) {
-	byGroup, err := q.WaitingRetries(ctx, group)
+	byGroup, err := q.WaitingRetriesByGroup(ctx, group)
 	return byGroup[group].GetMessages() > 0, err
 }
 
-// WaitingRetries returns, by group, the retries of classic consumers that wait for their delay. It asks for one
+// WaitingRetriesByGroup returns, by group, the retries of classic consumers that wait for their delay. It asks for one
 // group, or for all with "". A storage of release 3 does not count them, and has none.
-func (q *Client) WaitingRetries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error) {
+func (q *Client) WaitingRetriesByGroup(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error) {
 	resp, err := q.deliveryClient.ListRetries(ctx, &storagev1.ListRetriesRequest{Group: group},
 		grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err = grpcx.FromStatus(err); err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented {

@@ -152,9 +152,9 @@ func (q *Client) CheckNotBeyondEnd(ctx context.Context, topic string, queue int3
 // boundsCacheTTL is the age up to which Bounds does not ask the storage.
 const boundsCacheTTL = 100 * time.Millisecond
 
-// Bounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not
+// RecentQueueBounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not
 // answer.
-func (q *Client) Bounds(ctx context.Context, topic string, queue int32) Bounds {
+func (q *Client) RecentQueueBounds(ctx context.Context, topic string, queue int32) Bounds {
 	q.mu.Lock()
 	b, fresh := q.cachedBounds[topic][queue], time.Since(q.boundsFetchedAt[topic]) < boundsCacheTTL
 	q.mu.Unlock()

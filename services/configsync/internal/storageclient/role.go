@@ -41,20 +41,20 @@ var errStarting = errdefs.New(errdefs.Unavailable, ReasonStarting, "the node's s
 type Role struct {
 	IsWritableMaster bool  // The storage is a master that accepts writes.
 	Epoch            int64 // a master's epoch, or else the highest known one
-	// MasterHistory lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
-	MasterHistory epochs.History
-	NotMasterErr  error // why it is no master; nil for an ordinary slave
-	// UpstreamAddr is the address of the storage that a slave has a link to.
-	UpstreamAddr string
+	// HistoryIfMaster lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
+	HistoryIfMaster epochs.History
+	NotMasterErr    error // why it is no master; nil for an ordinary slave
+	// UpstreamStorageAddr is the address of the storage that a slave has a link to.
+	UpstreamStorageAddr string
 	// LogHistory is the epoch history of the storage's log in any role, and ReadableOffset how far readers see that
 	// log, in bytes.
 	LogHistory     epochs.History
 	ReadableOffset int64
 	FirstOffset    int64  // where the local log begins, bytes
 	LogID          uint64 // 0: the log has never had a message, or the storage is of release 3
-	// Succession says how a master's epoch began. It is nil if that is unknown.
-	Succession  *storagev1.Succession
-	HasFailover bool // The storage has automatic failover (ha.failover).
+	// HowEpochBegan says how a master's epoch began. It is nil if that is unknown.
+	HowEpochBegan *storagev1.Succession
+	HasFailover   bool // The storage has automatic failover (ha.failover).
 	// FailoverTimeout is ha.failoverTimeout, or 0 without ha.failover.
 	FailoverTimeout time.Duration
 	// CommitsTableVersions says that the storage has automatic failover, and commits the tables' versions on request.
@@ -75,7 +75,7 @@ type Role struct {
 
 // HasAllOfEpoch reports whether the log of a master has every message that was readable in an epoch.
 func (r Role) HasAllOfEpoch(epoch int64) bool {
-	return epoch == r.Epoch || r.Succession.GetComplete() && r.Succession.GetPreviousEpoch() == epoch
+	return epoch == r.Epoch || r.HowEpochBegan.GetComplete() && r.HowEpochBegan.GetPreviousEpoch() == epoch
 }
 
 // WatcherOptions configure a RoleWatcher. A zero duration gets the default in parentheses.
@@ -85,7 +85,7 @@ type WatcherOptions struct {
 	OwnAddress          string           // this node's address, which is sent to the storage
 	StatusInterval      time.Duration    // the pause between two answers of the storage (250 ms)
 	SilenceTimeout      time.Duration    // silence after which the role is gone (3 s)
-	LogID               *epochfile.LogID // It is set to the id that the storage reports.
+	LogIDToUpdate       *epochfile.LogID // It is set to the id that the storage reports.
 	RunsDrill           bool             // This node runs a drill, so its storage must too.
 	Log                 *slog.Logger
 }
@@ -131,8 +131,8 @@ func (w *RoleWatcher) SetRoleRefusal(reason error) {
 	}
 }
 
-// Changed grows with each change of the role.
-func (w *RoleWatcher) Changed() *watermark.Mark { return w.changeCount }
+// RoleChangeCount grows with each change of the role.
+func (w *RoleWatcher) RoleChangeCount() *watermark.Mark { return w.changeCount }
 
 // Run watches until ctx ends; it returns nil.
 func (w *RoleWatcher) Run(ctx context.Context) error {
@@ -177,7 +177,7 @@ func (w *RoleWatcher) watch(ctx context.Context, silence *time.Timer) error {
 		silence.Reset(w.opts.SilenceTimeout)
 		w.recordStreamError(nil)
 		r := w.roleOf(resp.GetStatus())
-		w.opts.LogID.Set(r.LogID)
+		w.opts.LogIDToUpdate.Set(r.LogID)
 		w.setRole(r)
 	}
 }
@@ -214,20 +214,20 @@ func (w *RoleWatcher) roleOf(st *storagev1.StatusResponse) Role {
 	}
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), ReadableOffset: st.GetWatermarks().GetReadableOffset(),
-		Succession: st.GetSuccession(), HasFailover: st.GetFailover() != nil, LogID: st.GetLogId(),
+		HowEpochBegan: st.GetSuccession(), HasFailover: st.GetFailover() != nil, LogID: st.GetLogId(),
 		CommittedVersions: st.GetTablesNote().GetVersions(), SiteStatus: st.GetSite(),
 		CommitsTableVersions: st.GetConfirmsTables(), FailoverTimeout: st.GetFailover().GetTimeout().AsDuration(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
-		r.UpstreamAddr = up.GetAddress()
+		r.UpstreamStorageAddr = up.GetAddress()
 	}
 	r.LogHistory = epochs.FromProto(st.GetEpochs())
 	r.Epoch, r.FirstOffset = max(r.Epoch, r.LogHistory.Last().Epoch), st.GetWatermarks().GetFirstOffset()
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {
 	case isMaster && st.GetOpen() && len(r.LogHistory) > 0:
-		r.IsWritableMaster, r.Epoch, r.MasterHistory = true, r.LogHistory.Last().Epoch, r.LogHistory
+		r.IsWritableMaster, r.Epoch, r.HistoryIfMaster = true, r.LogHistory.Last().Epoch, r.LogHistory
 		if st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER && !st.GetFailover().GetWitness().GetAlone() {
 			r.RequiredAcks = int(st.GetRequiredAcks())
 		}
@@ -272,7 +272,7 @@ func (w *RoleWatcher) setRole(r Role) {
 	r.CommitsTableVersions = r.CommitsTableVersions || r.NotMasterErr != nil && old.CommitsTableVersions
 	w.role = r
 	same := old.IsWritableMaster == r.IsWritableMaster && old.Epoch == r.Epoch &&
-		old.MasterHistory.Last() == r.MasterHistory.Last() &&
+		old.HistoryIfMaster.Last() == r.HistoryIfMaster.Last() &&
 		errdefs.ReasonOf(old.NotMasterErr) == errdefs.ReasonOf(r.NotMasterErr)
 	w.mu.Unlock()
 	w.logRoleError(r.NotMasterErr)
@@ -305,8 +305,8 @@ func NewStaticRole(master bool, epoch int64) *StaticRole {
 // Role returns the role.
 func (s *StaticRole) Role() Role { return s.role }
 
-// Changed never grows.
-func (s *StaticRole) Changed() *watermark.Mark { return s.changeCount }
+// RoleChangeCount never grows.
+func (s *StaticRole) RoleChangeCount() *watermark.Mark { return s.changeCount }
 
 // Run waits for the end of ctx.
 func (s *StaticRole) Run(ctx context.Context) error {

@@ -20,8 +20,8 @@ type QueueWatcher interface {
 	End()
 }
 
-// Follow implements ConsumeClient.
-func (c consumeClient) Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error {
+// FollowQueueBounds implements ConsumeClient.
+func (c consumeClient) FollowQueueBounds(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error {
 	inProcess := func(addr string) func(context.Context) error {
 		storage := storageAt(c.network, addr)
 		if storage == nil {
@@ -30,21 +30,21 @@ func (c consumeClient) Follow(ctx context.Context, by *coordinator.Serving, begi
 		return func(ctx context.Context) error {
 			f := begin()
 			defer f.End()
-			return storage.Follow(ctx, f)
+			return storage.FollowQueueBounds(ctx, f)
 		}
 	}
 	return c.CallStorage(ctx, by, inProcess, func(m storagev1.MessageServiceClient) error {
 		f := begin()
 		defer f.End()
-		err := followOverGRPC(ctx, m, f)
+		err := followQueuesOverGRPC(ctx, m, f)
 		if errdefs.ClassOf(grpcx.FromStatus(err)) == errdefs.Unimplemented {
-			return watchOverGRPC(ctx, m, f)
+			return watchQueuesOfOldStorage(ctx, m, f)
 		}
 		return err
 	})
 }
 
-func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
+func followQueuesOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -63,8 +63,8 @@ func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Que
 	return receiveQueueBounds(stream.Recv, f)
 }
 
-// watchOverGRPC follows a storage of release 5 or earlier, which always reports all queues.
-func watchOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
+// watchQueuesOfOldStorage follows a storage of release 5 or earlier, which always reports all queues.
+func watchQueuesOfOldStorage(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
 	stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
 	if err != nil {
 		return err

@@ -117,7 +117,7 @@ func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
 }
 
 func readVersion(r *packed.Reader) Version {
-	return Version{State: r.Varint(), Counter: r.Varint(), Timestamp: r.Varint()}
+	return Version{Epoch: r.Varint(), Counter: r.Varint(), Timestamp: r.Varint()}
 }
 
 // checkOrder refuses a chunk that is not the next one of this sequence.

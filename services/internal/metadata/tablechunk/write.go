@@ -47,7 +47,7 @@ const (
 
 // Version is a table's version, RocketMQ's DataVersion.
 type Version struct {
-	State     int64 // the epoch of the master that made it
+	Epoch     int64 // the epoch of the master that made it
 	Timestamp int64 // ms since 1970
 	Counter   int64 // one more with each change
 }
@@ -91,7 +91,7 @@ func AppendHead(b []byte, h Head, number int) []byte {
 }
 
 func appendVersion(b []byte, v Version) []byte {
-	b = binary.AppendVarint(b, v.State)
+	b = binary.AppendVarint(b, v.Epoch)
 	b = binary.AppendVarint(b, v.Counter)
 	return binary.AppendVarint(b, v.Timestamp)
 }

@@ -199,7 +199,7 @@ func (b *Broker) watchQueueEnds(ctx context.Context) {
 		b.queueEnds.mu.Lock()
 		b.queueEnds.cancelStream = cancel
 		b.queueEnds.mu.Unlock()
-		err := b.DataPath.Follow(ctx, b.lastCoordinator.Load(),
+		err := b.DataPath.FollowQueueBounds(ctx, b.lastCoordinator.Load(),
 			func() node.QueueWatcher { return b.queueEnds.newWatcher(b.server.resumeWoken) })
 		if ctx.Err() != nil {
 			return nil // restart has ended it

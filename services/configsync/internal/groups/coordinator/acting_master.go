@@ -81,7 +81,7 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 		}
 	}
 	status := &configsyncv1.StandIn{
-		NodeId: c.opts.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset, Linked: role.UpstreamAddr != "",
+		NodeId: c.opts.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset, Linked: role.UpstreamStorageAddr != "",
 		CurrentAt: timestamppb.New(time.UnixMilli(c.snapshotFile.Latest().Version)),
 	}
 	if am, isActing := c.currentSessionOwner().(*actingMaster); isActing {
@@ -92,11 +92,11 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 
 // savedOffsetsFitLog reports whether an acting master can tell how far the saved offsets count in the node's log.
 func (c *Coordinator) savedOffsetsFitLog(role storageclient.Role) bool {
-	saved, epoch := c.opts.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.LogHistory.Last().Epoch
+	saved, epoch := c.opts.Tables.Snapshot(entry.ConsumerOffsets).Version().Epoch, role.LogHistory.Last().Epoch
 	switch {
 	case saved == epoch:
 		return !role.LogHistory.HasConflictingEpoch(epoch, c.opts.EpochHistories())
-	case role.UpstreamAddr != "" && c.epochMismatchAge(epoch) < offsetsWait:
+	case role.UpstreamStorageAddr != "" && c.epochMismatchAge(epoch) < offsetsWait:
 		return false
 	}
 	return epochs.HistoryEndingWith(c.opts.EpochHistories(), saved) != nil
@@ -165,7 +165,7 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 		am.initialExpiryCount = min(applied, records.Max(liteexpiry.Topic, 0))
 	}
 	found := foundSnapshots{newest: am.saver.file.Latest()}
-	if saved := am.opts.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != am.epoch {
+	if saved := am.opts.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().Epoch != am.epoch {
 		found.mayBeOutdated = true
 		if err := am.capOffsetsToSharedLog(ctx, saved); err != nil {
 			return err
@@ -177,7 +177,7 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 // capOffsetsToSharedLog makes the session use cappedOffsetTables.
 // Ends that are not final are too low, which only repeats messages.
 func (am *actingMaster) capOffsetsToSharedLog(ctx context.Context, saved *table.Table) error {
-	shared := am.epochHistory.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories())
+	shared := am.epochHistory.SharedPrefixEnd(saved.Version().Epoch, am.opts.EpochHistories())
 	ends, _, err := am.opts.Storage.EndsAtLogOffset(ctx, shared)
 	if err != nil {
 		return err

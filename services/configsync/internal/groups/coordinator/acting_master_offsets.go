@@ -27,7 +27,7 @@ type cappedOffsetTables struct {
 }
 
 func newCappedTables(all Tables, saved *table.Table, sharedEnd table.OffsetLimit) *cappedOffsetTables {
-	t := &cappedOffsetTables{Tables: all, savedEpoch: saved.Version().State, endInSharedLog: sharedEnd}
+	t := &cappedOffsetTables{Tables: all, savedEpoch: saved.Version().Epoch, endInSharedLog: sharedEnd}
 	t.offsets.Store(saved.WithOffsetsCapped(sharedEnd))
 	return t
 }
@@ -50,7 +50,7 @@ func (t *cappedOffsetTables) Offsets(topic, group string) []entry.QueueOffset {
 
 // AllOffsets implements Tables.
 func (t *cappedOffsetTables) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
-	return table.GroupOffsetsIn(t.offsets.Load().Ascend(from))
+	return table.NonInternalOffsets(t.offsets.Load().Ascend(from))
 }
 
 // CommitAsActingMaster implements Tables.
@@ -77,7 +77,7 @@ func (t *cappedOffsetTables) firstCommitsToSave(cs []table.Commit) (starts []tab
 	saved := t.Tables.Snapshot(entry.ConsumerOffsets)
 	for _, c := range cs {
 		at, exists := saved.Offset(c.Topic, c.Group, c.QueueID)
-		if (!exists || at.Offset == entry.NoOffset) && !table.IsLiteTopic(c.Topic) {
+		if (!exists || at.Offset == entry.NoOffset) && !table.IsLiteTopicQueue(c.Topic) {
 			c.Offset = min(c.Offset, t.endInSharedLog(c.Topic, c.QueueID))
 			starts = append(starts, c)
 		}

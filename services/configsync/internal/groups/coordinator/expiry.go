@@ -233,7 +233,7 @@ func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken
 			return err
 		}
 	}
-	lives, err := s.opts.LiteExpirer.Storage.LiteQueues(ctx)
+	lives, err := s.opts.LiteExpirer.Storage.AllLiteQueues(ctx)
 	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
 		life := lives[x.Topic]
 		beyond := func(q snapshot.Queue) bool { return q.NextNew() > life.GetMaxQueueOffset() }
@@ -244,7 +244,7 @@ func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken
 }
 
 func (s *session) appliedExpiryCount() int64 {
-	return s.opts.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiryCount()
+	return s.opts.Tables.Snapshot(entry.ConsumerOffsets).AppliedLiteExpiries()
 }
 
 // withoutLite returns a copy of ends that keeps no memory for lite topics.

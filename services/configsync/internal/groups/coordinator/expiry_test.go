@@ -24,7 +24,7 @@ type liteLives struct {
 	queues map[string]*storagev1.Queue
 }
 
-func (l liteLives) LiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
+func (l liteLives) AllLiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
 	return l.queues, nil
 }
 

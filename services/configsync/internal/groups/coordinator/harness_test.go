@@ -222,9 +222,9 @@ func (r *rig) ctx() context.Context {
 func (r *rig) role() storageclient.Role {
 	log, _ := r.LogState(r.t.Context())
 	role := storageclient.Role{
-		IsWritableMaster: !r.slave, Epoch: r.lineage.Last().Epoch, MasterHistory: r.lineage, LogHistory: r.lineage, ReadableOffset: log.ReadableOffset,
-		Succession: r.succession, OtherSiteOffline: r.standbyAway, FirstOffset: log.FirstOffset,
-		UpstreamAddr: r.upstream, SiteStatus: r.site,
+		IsWritableMaster: !r.slave, Epoch: r.lineage.Last().Epoch, HistoryIfMaster: r.lineage, LogHistory: r.lineage, ReadableOffset: log.ReadableOffset,
+		HowEpochBegan: r.succession, OtherSiteOffline: r.standbyAway, FirstOffset: log.FirstOffset,
+		UpstreamStorageAddr: r.upstream, SiteStatus: r.site,
 	}
 	if r.failover {
 		role.HasFailover, role.CommitsTableVersions, role.RequiredAcks = true, true, 1

@@ -15,7 +15,7 @@ import (
 
 // A group goes on past a failed message once its retry or dead letter is stored. If no slave has that copy, a slave
 // that becomes master would have the offset and lack the copy. So the offsets are first recorded as
-// table.HeldOffsetKey: such a master goes back to them. These holds are removed when a slave has caught up.
+// table.RetryHoldKey: such a master goes back to them. These holds are removed when a slave has caught up.
 
 // confirmWait is how long a retry waits for a slave that is in sync, or for the disk of a master that is alone.
 const confirmWait = 300 * time.Millisecond
@@ -94,8 +94,8 @@ func (ld *leader) missingOffsetHolds(group, topic string) (all []table.Reset) {
 			offsets[at.Queue] = max(at.Offset, 0)
 		}
 		for id, offset := range offsets {
-			hold := table.HeldOffsetKey(topic, group).NewReset(id, offset)
-			existing, ok := saved.InternalOffsets(table.HeldOffsetKey(topic, group)).Get(id)
+			hold := table.RetryHoldKey(topic, group).NewReset(id, offset)
+			existing, ok := saved.InternalOffsets(table.RetryHoldKey(topic, group)).Get(id)
 			if (!ok || existing.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
 			}
@@ -121,7 +121,7 @@ func (ld *leader) releaseOffsetHolds(ctx context.Context, found bool) error {
 		if log.ConfirmedOffset < ld.offsetHolds.awaitedLogEnd && len(ld.opts.Peers) > 0 {
 			return nil
 		}
-		if err = ld.resetOffsets(ctx, ld.opts.Tables.Snapshot(entry.ConsumerOffsets).HeldOffsetRemovals()); err == nil {
+		if err = ld.resetOffsets(ctx, ld.opts.Tables.Snapshot(entry.ConsumerOffsets).RetryHoldRemovals()); err == nil {
 			ld.offsetHolds.awaitedLogEnd = 0
 		}
 		return err
@@ -144,5 +144,5 @@ func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
 	if log, err := ld.opts.Storage.LogState(ctx); err != nil || log.DispatchedOffset < until {
 		return offsets
 	}
-	return offsets.WithoutHeldOffsets()
+	return offsets.WithoutRetryHolds()
 }

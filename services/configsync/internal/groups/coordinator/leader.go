@@ -79,7 +79,7 @@ func (ld *leader) oldLeaderOverlap(failoverTimeout time.Duration, silent []strin
 // takeOver starts from the snapshots of all nodes.
 func (ld *leader) takeOver(ctx context.Context) error {
 	role := ld.opts.StorageRole()
-	ld.epochHistory = role.MasterHistory
+	ld.epochHistory = role.HistoryIfMaster
 	if ld.epochHistory.Last().Epoch != ld.epoch {
 		return errStartingOrStopping
 	}

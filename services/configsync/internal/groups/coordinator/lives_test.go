@@ -96,7 +96,7 @@ func (m *mortal) LiteTopics(context.Context, string, string) (map[string]storage
 	return map[string]storageclient.LiteTopic{"a": {Bounds: m.look(), CreatedAt: created}}, nil
 }
 
-func (m *mortal) LiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
+func (m *mortal) AllLiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
 	return map[string]*storagev1.Queue{inT("a"): {MaxQueueOffset: m.look().Max, CreatedTimestamp: m.created}}, nil
 }
 
@@ -239,6 +239,6 @@ func TestTheSnapshotOfAStandInHidesNothingOfTheNextLife(t *testing.T) {
 	})
 }
 
-func (*mortal) Bounds(context.Context, string, int32) storageclient.Bounds {
+func (*mortal) RecentQueueBounds(context.Context, string, int32) storageclient.Bounds {
 	return storageclient.Bounds{}
 }

@@ -24,8 +24,8 @@ func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 // otherSiteMayHandOver reports whether the other site may have a last snapshot for this node. A master that has
 // restarted before it led in its generation no longer knows whether that began with a planned switch.
 func otherSiteMayHandOver(role storageclient.Role, own *snapshot.Snapshot) bool {
-	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.MasterHistory.Last().Epoch)-1
-	return role.SiteStatus.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
+	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.HistoryIfMaster.Last().Epoch)-1
+	return role.SiteStatus.GetSwitched() || hasNotLed && role.HowEpochBegan.GetSameNode()
 }
 
 // isSlaveOfOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.

@@ -358,7 +358,7 @@ func (s *session) truncationAtTakeover(
 	last := s.epochHistory.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
-		LogIsComplete: role.Succession.GetComplete(), EpochPredatesProcess: role.Succession == nil,
+		LogIsComplete: role.HowEpochBegan.GetComplete(), EpochPredatesProcess: role.HowEpochBegan == nil,
 		HasGroupOffsets: hasOffsets,
 	}
 	if from.Data != nil {

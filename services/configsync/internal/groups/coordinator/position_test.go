@@ -195,7 +195,7 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 			r.must(err)
 			return resp.GetHeld()
 		}
-		_, held := table.HeldOffsetKey("T", "G").TopicAndGroup()
+		_, held := table.RetryHoldKey("T", "G").TopicAndGroup()
 		r.check(!confirm(15) && r.offset(held) == entry.NoOffset, "held although a slave has the copy")
 		r.check(confirm(10), "not held")
 		mark, marked := r.tables.Offset("T", held, 1)

@@ -200,7 +200,7 @@ func (sub *subscription) recoverDelivery(
 
 func isLiteSettlement(x *configsyncv1.Settlement) bool {
 	r, _ := receipt.Parse(x.GetHandle()) // a malformed handle has no topic
-	return table.IsLiteTopic(r.Topic)
+	return table.IsLiteTopicQueue(r.Topic)
 }
 
 // acknowledgesLite reports whether a settlement finishes a message of a lite topic. After a crash the snapshot often
@@ -221,7 +221,7 @@ func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsync
 	stale, firsts := map[int]bool{}, map[string]int64{}
 	for i, x := range all {
 		r, _ := receipt.Parse(x.GetHandle())
-		if !table.IsLiteTopic(r.Topic) || r.Position >= lastExpiry {
+		if !table.IsLiteTopicQueue(r.Topic) || r.Position >= lastExpiry {
 			continue
 		}
 		if _, known := firsts[r.Topic]; !known {

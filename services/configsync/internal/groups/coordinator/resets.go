@@ -116,9 +116,9 @@ func (sc *changedOffsetScanner) next(offsets *table.Table, now time.Time) (_ ite
 // the lite topics that were reset after the reset epoch seen. It reports whether an offset is held.
 func (ld *leader) announceResetsAndFindHolds(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
-		held = held || e.IsHeldOffset()
+		held = held || e.IsRetryHold()
 	}
-	for key, offsets := range table.GroupOffsetsIn(entries) {
+	for key, offsets := range table.NonInternalOffsets(entries) {
 		if epoch := offsets.MaxResetEpoch(); epoch > 0 {
 			topic, group, _ := entry.SplitOffsetKey(key)
 			ld.classic.AnnounceReset(group, epoch, ld.now())

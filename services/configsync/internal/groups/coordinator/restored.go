@@ -29,8 +29,8 @@ const (
 // StartAndProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is
 // reset, and the second with the result of ExportProgress. Lite topics come and go too often to count.
 func (c *Coordinator) StartAndProgressVersions() (starts uint64, progress int64) {
-	for key, offsets := range c.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
-		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.HasAnyOffset() {
+	for key, offsets := range c.opts.Tables.Snapshot(entry.ConsumerOffsets).ScanGroupOffsets("") {
+		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopicQueue(topic) && offsets.HasAnyOffset() {
 			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.MaxResetEpoch()) + 1)
 		}
 	}

@@ -195,7 +195,7 @@ func TestARestoreGoesBackOnlyForARetryThatItMayLack(t *testing.T) {
 			at, _ := restored.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "with %d bytes the group goes on at %v, %v", dispatched, at, err)
 		}
-		r.check(r.offset(storedName(table.HeldOffsetKey("T", "G"))) == 3,
+		r.check(r.offset(storedName(table.RetryHoldKey("T", "G"))) == 3,
 			"the export has released the mark for the slave")
 	})
 }

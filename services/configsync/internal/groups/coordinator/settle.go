@@ -229,7 +229,7 @@ func (c *receiptSettler) settle(
 	} else if recovering && c.sub != nil {
 		c.sub.recoverDelivery(q, r, x, replay)
 	}
-	result, counted := applyOutcome(q, c.session.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
+	result, counted := applyOutcome(q, c.session.now(), r, x, resentTo != nil || table.IsLiteTopicQueue(r.Topic))
 	if result == inflight.Superseded {
 		return false, errSuperseded
 	}

@@ -28,7 +28,7 @@ func Registration(
 // appendTopics appends the body: two topics that no client may read or write, and the others.
 func appendTopics(b []byte, broker string, v entry.Version, topics []*entry.TopicConfig) []byte {
 	b = fmt.Appendf(b, `{"filterServerList":[],"topicConfigSerializeWrapper":{`+
-		`"dataVersion":{"counter":%d,"stateVersion":%d,"timestamp":%d},"topicConfigTable":`, v.Counter, v.State, v.Timestamp)
+		`"dataVersion":{"counter":%d,"stateVersion":%d,"timestamp":%d},"topicConfigTable":`, v.Counter, v.Epoch, v.Timestamp)
 	w := fastjson.NewWriter(b, false)
 	w.Begin()
 	for _, name := range []string{broker, memberTopic + broker} {

@@ -285,7 +285,7 @@ func TestLost(t *testing.T) {
 func TestRegistration(t *testing.T) {
 	const always = `"broker-a":{"attributes":{},"order":false,"perm":1,"readQueueNums":1,"topicFilterType":"SINGLE_TAG","topicName":"broker-a","topicSysFlag":0,"writeQueueNums":1},` +
 		`"rmq_sys_SYNC_BROKER_MEMBER_broker-a":{"attributes":{},"order":false,"perm":1,"readQueueNums":1,"topicFilterType":"SINGLE_TAG","topicName":"rmq_sys_SYNC_BROKER_MEMBER_broker-a","topicSysFlag":0,"writeQueueNums":1}`
-	fields, body := Registration("TestCluster", "broker-a", "127.0.0.1:10921", "127.0.0.1:10912", entry.Version{Counter: 1, State: 2, Timestamp: 3})
+	fields, body := Registration("TestCluster", "broker-a", "127.0.0.1:10921", "127.0.0.1:10912", entry.Version{Counter: 1, Epoch: 2, Timestamp: 3})
 	want := `{"filterServerList":[],"topicConfigSerializeWrapper":{"dataVersion":{"counter":1,"stateVersion":2,"timestamp":3},"topicConfigTable":{` + always + `}}}`
 	if got := string(body); got != want {
 		t.Errorf("%s", got)

@@ -30,7 +30,7 @@ func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 	bringsOffsets := func(p peerOffsets) bool {
 		v, committed := p.table.Version(), m.roleSource.Role().CommittedVersions
 		return p.table.Kind() == entry.ConsumerOffsets &&
-			tableversion.CoversOperatorOffsets(v.State, v.Counter, committed)
+			tableversion.CoversOperatorOffsets(v.Epoch, v.Counter, committed)
 	}
 	if lacks.ConfirmedOffsets && !slices.ContainsFunc(pulled, bringsOffsets) {
 		tables = append(tables, "offsets")

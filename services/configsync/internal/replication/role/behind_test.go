@@ -44,7 +44,7 @@ func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	}
 	m.roleSource = &node{role: r}
 	for counter, waits := range map[int64]bool{6: true, 7: false} {
-		offsets := table.NewBuilder(entry.ConsumerOffsets).Table(entry.Version{State: 2, Counter: counter}, table.FormFull, nil)
+		offsets := table.NewBuilder(entry.ConsumerOffsets).Table(entry.Version{Epoch: 2, Counter: counter}, table.FormFull, nil)
 		if err := m.checkNotBehind([]peerOffsets{{table: offsets}}); errors.Is(err, ErrBehind) != waits {
 			t.Errorf("a peer has the counter %d: %v", counter, err)
 		}

@@ -158,9 +158,9 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 func (m *Manager) adoptAllOffsets(
 	ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind,
 ) error {
-	conflicts := r.MasterHistory.HasConflictingEpoch(r.Epoch, m.Histories())
+	conflicts := r.HistoryIfMaster.HasConflictingEpoch(r.Epoch, m.Histories())
 	if !conflicts {
-		if err := m.opts.Histories.Save(r.MasterHistory); err != nil {
+		if err := m.opts.Histories.Save(r.HistoryIfMaster); err != nil {
 			if !m.hasEpochBegun(r.Epoch) {
 				return err
 			}
@@ -177,7 +177,7 @@ func (m *Manager) adoptAllOffsets(
 		}
 	}
 	if conflicts {
-		return m.opts.Histories.Save(r.MasterHistory)
+		return m.opts.Histories.Save(r.HistoryIfMaster)
 	}
 	return nil
 }

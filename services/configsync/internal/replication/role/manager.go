@@ -26,7 +26,7 @@ import (
 // Source says whether the node is master or slave.
 type Source interface {
 	Role() storageclient.Role
-	Changed() *watermark.Mark
+	RoleChangeCount() *watermark.Mark
 }
 
 // Tables are the node's tables. A change that returns nil is saved and published.
@@ -211,7 +211,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer stop()
 	probes.Go(func() { m.liveness.Run(ctx, slices.Concat(m.opts.Peers, m.opts.OtherSiteNodes)) })
 	for ctx.Err() == nil {
-		seen := m.roleSource.Changed().Load()
+		seen := m.roleSource.RoleChangeCount().Load()
 		rctx, cancel := context.WithCancel(ctx)
 		period := m.beginPeriod(cancel)
 		if !period.role.IsWritableMaster {
@@ -262,8 +262,8 @@ func (m *Manager) roleLocked() storageclient.Role {
 
 // awaitRoleChange returns when the node's role is not r any more, or the epoch that it follows is over.
 func (m *Manager) awaitRoleChange(ctx context.Context, seen int64, r storageclient.Role) {
-	for m.roleSource.Changed().Wait(ctx, seen+1) == nil {
-		seen = m.roleSource.Changed().Load()
+	for m.roleSource.RoleChangeCount().Wait(ctx, seen+1) == nil {
+		seen = m.roleSource.RoleChangeCount().Load()
 		now := m.role()
 		if now.IsWritableMaster != r.IsWritableMaster || r.IsWritableMaster && now.Epoch != r.Epoch {
 			return
@@ -359,7 +359,7 @@ func (m *Manager) hasEpochBegun(epoch int64) bool {
 }
 
 // tableEpoch returns the epoch in a table's version.
-func (m *Manager) tableEpoch(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().State }
+func (m *Manager) tableEpoch(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().Epoch }
 
 // Epoch is the highest epoch that this node knows.
 func (m *Manager) Epoch() int64 { return max(m.MinEpochToFollow(), m.follower.Epoch()) }

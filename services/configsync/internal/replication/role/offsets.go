@@ -32,15 +32,15 @@ type peerOffsets struct {
 // wasActingMaster reports whether the peer's higher offsets were committed while it was acting master, in the present
 // log. A peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
 func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
-	return p.table.Version().State == r.Epoch && len(r.MasterHistory) > 0 &&
-		epochs.HistoryEndingWith(p.histories, r.Epoch).Last() == r.MasterHistory.Last()
+	return p.table.Version().Epoch == r.Epoch && len(r.HistoryIfMaster) > 0 &&
+		epochs.HistoryEndingWith(p.histories, r.Epoch).Last() == r.HistoryIfMaster.Last()
 }
 
 // mayLackRetryMessages reports whether the present log may lack unreplicated retries of t's epoch.
 func mayLackRetryMessages(r storageclient.Role, t *table.Table, known []epochs.History) bool {
-	epoch := t.Version().State
-	return r.MasterHistory.HasConflictingEpoch(epoch, known) ||
-		!r.HasAllOfEpoch(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
+	epoch := t.Version().Epoch
+	return r.HistoryIfMaster.HasConflictingEpoch(epoch, known) ||
+		!r.HasAllOfEpoch(epoch) && (!r.HowEpochBegan.GetSameNode() || r.HowEpochBegan.GetPreviousEpoch() != epoch)
 }
 
 // adoptOffsets joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table
@@ -49,8 +49,8 @@ func mayLackRetryMessages(r storageclient.Role, t *table.Table, known []epochs.H
 func (m *Manager) adoptOffsets(
 	ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool,
 ) error {
-	own, start := m.tables.Snapshot(k), r.MasterHistory.Last().Start
-	current := own.Version().State == r.Epoch && !r.MasterHistory.HasConflictingEpoch(r.Epoch, m.Histories())
+	own, start := m.tables.Snapshot(k), r.HistoryIfMaster.Last().Start
+	current := own.Version().Epoch == r.Epoch && !r.HistoryIfMaster.HasConflictingEpoch(r.Epoch, m.Histories())
 	var peers []table.OffsetSource
 	for _, p := range pulled {
 		if p.table.Kind() != k {
@@ -72,7 +72,7 @@ func (m *Manager) adoptOffsets(
 	below := divergenceOffset(r, own, m.Histories())
 	// A RocketMQ broker that had the folder writes the table without an epoch, and its offsets refer to this node's
 	// log.
-	if imported || current || own.Version().State == 0 {
+	if imported || current || own.Version().Epoch == 0 {
 		below = start
 		if m.hasEpochBegun(r.Epoch) {
 			below = unlimited
@@ -99,10 +99,10 @@ func (m *Manager) adoptOffsets(
 
 // divergenceOffset returns the offset up to which the log that the offsets of t refer to equals the present log.
 func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
-	epoch := t.Version().State
-	below := r.MasterHistory.SharedPrefixEnd(epoch, known)
+	epoch := t.Version().Epoch
+	below := r.HistoryIfMaster.SharedPrefixEnd(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
-		return r.MasterHistory.Last().Start
+		return r.HistoryIfMaster.Last().Start
 	}
 	return below
 }
@@ -121,7 +121,7 @@ func (m *Manager) queueEndsAsLimit(ctx context.Context, t *table.Table, below in
 		switch {
 		case err != nil:
 			return nil, err
-		case final && len(ends) == 0 && t.Version().State == 0:
+		case final && len(ends) == 0 && t.Version().Epoch == 0:
 			return none, nil // RocketMQ's tables beside an empty log: the storage says nothing about them
 		case final || !time.Now().Before(deadline) || !(table.OffsetSource{Table: t, Limit: ends.Max}).ExceedsLimit():
 			return ends.Max, nil

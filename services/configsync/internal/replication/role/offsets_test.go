@@ -59,7 +59,7 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 			opts:   Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)},
 			tables: tables, storageQueues: fixedQueues{ends: storageclient.BoundsByTopic{topic: {0: {Max: 5}}}},
 		}
-		role := storageclient.Role{Epoch: 4, MasterHistory: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
+		role := storageclient.Role{Epoch: 4, HistoryIfMaster: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
 		err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 		if at, _ := tables.offsets.Offset(topic, "g", 0); at.Offset != want || err != nil {
 			t.Errorf("inherited %v: the offset is %d, %v", inherited, at.Offset, err)
@@ -77,12 +77,12 @@ func (oneQueue) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.
 func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(0, 0)
 	e.CommitOffset(table.Commit{Topic: "t", Group: "g", Offset: 8})
-	e.CommitOffset(table.HeldOffsetKey("t", "g").NewCommit(0, 7))
+	e.CommitOffset(table.RetryHoldKey("t", "g").NewCommit(0, 7))
 	tables := new(adopting)
 	tables.offsets, _ = e.Finish()
 	o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
 	m := &Manager{opts: o, tables: tables, storageQueues: oneQueue{}}
-	role := storageclient.Role{Epoch: 1, MasterHistory: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
+	role := storageclient.Role{Epoch: 1, HistoryIfMaster: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
 	err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
@@ -100,12 +100,12 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &Manager{opts: Options{Histories: lineages, Log: log}, tables: tables, storageQueues: oneQueue{}, peerPoll: replica.NewPoll(nil)}
-	role := storageclient.Role{Epoch: 3, MasterHistory: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
+	role := storageclient.Role{Epoch: 3, HistoryIfMaster: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
 	}
-	if saved := epochs.HistoryEndingWith(m.Histories(), 3); saved.Last() != role.MasterHistory.Last() {
+	if saved := epochs.HistoryEndingWith(m.Histories(), 3); saved.Last() != role.HistoryIfMaster.Last() {
 		t.Errorf("the saved lineage is %v", saved)
 	}
 }

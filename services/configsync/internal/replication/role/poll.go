@@ -98,7 +98,7 @@ func (m *Manager) mergePeerTables(
 		t, err := m.peerClient.Pull(ctx, peer, k)
 		switch {
 		case err != nil:
-		case t.Version().Compare(said) < 0, t.Version().State != said.State: // the answer holds for that epoch only
+		case t.Version().Compare(said) < 0, t.Version().Epoch != said.Epoch: // the answer holds for that epoch only
 			err = errOldAnswer.With("peer", peer).With("kind", k).With("said", said).With("got", t.Version())
 		case k.IsOffsetTable():
 			pulled = append(pulled, peerOffsets{t, a.Histories})
@@ -119,7 +119,7 @@ func (m *Manager) mergePeerTables(
 // do not list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that
 // release 5 has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isReplacedPeer(a syncer.PeerStatus, r storageclient.Role) bool {
-	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.MasterHistory) > 0
+	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.HistoryIfMaster) > 0
 	return omitsThisNode && !r.HasFailover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 
@@ -132,9 +132,9 @@ func (m *Manager) checkPeerNotAhead(peer string, a syncer.PeerStatus, r storagec
 		return ErrAnotherMaster.With("peer", peer).With("epoch", a.Epoch).With("own", r.Epoch)
 	}
 	for k, v := range a.DifferingTables {
-		if v.State > r.Epoch { // a join would make changes here under that higher epoch
-			m.yieldToEpoch(v.State)
-			return ErrSuperseded.With("peer", peer).With("kind", k).With("epoch", r.Epoch).With("table_epoch", v.State)
+		if v.Epoch > r.Epoch { // a join would make changes here under that higher epoch
+			m.yieldToEpoch(v.Epoch)
+			return ErrSuperseded.With("peer", peer).With("kind", k).With("epoch", r.Epoch).With("table_epoch", v.Epoch)
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 	} {
 		log := make(epochs.History, 1)
 		a := syncer.PeerStatus{Epoch: tc.peers, ListsUsAsPeer: tc.listed, Histories: []epochs.History{log}}
-		if got := isReplacedPeer(a, storageclient.Role{IsWritableMaster: true, Epoch: tc.own, MasterHistory: log}); got != tc.ignore {
+		if got := isReplacedPeer(a, storageclient.Role{IsWritableMaster: true, Epoch: tc.own, HistoryIfMaster: log}); got != tc.ignore {
 			t.Errorf("%s: ignored: %t", name, got)
 		}
 	}

@@ -45,7 +45,7 @@ func (n *node) Role() storageclient.Role {
 	return n.role
 }
 
-func (n *node) Changed() *watermark.Mark { return n.changed }
+func (n *node) RoleChangeCount() *watermark.Mark { return n.changed }
 
 // become has the node's storage say what it is.
 func (n *node) become(r storageclient.Role) {
@@ -165,7 +165,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 			n.ask = func(takingOver bool) (syncer.PeerStatus, error) {
 				if !takingOver && late.Load() {
 					return syncer.PeerStatus{
-						Epoch: 5, DifferingTables: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}},
+						Epoch: 5, DifferingTables: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {Epoch: 5}},
 					}, nil
 				}
 				return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")

@@ -48,12 +48,12 @@ func KindsFromProto(field string, ks []configsyncv1.Kind) ([]entry.Kind, error) 
 
 // VersionToProto is the wire form of a version.
 func VersionToProto(v entry.Version) *configsyncv1.DataVersion {
-	return &configsyncv1.DataVersion{StateVersion: v.State, Timestamp: v.Timestamp, Counter: v.Counter}
+	return &configsyncv1.DataVersion{StateVersion: v.Epoch, Timestamp: v.Timestamp, Counter: v.Counter}
 }
 
 // VersionFromProto converts a version. nil is the version of a table that has never changed.
 func VersionFromProto(v *configsyncv1.DataVersion) entry.Version {
-	return entry.Version{State: v.GetStateVersion(), Timestamp: v.GetTimestamp(), Counter: v.GetCounter()}
+	return entry.Version{Epoch: v.GetStateVersion(), Timestamp: v.GetTimestamp(), Counter: v.GetCounter()}
 }
 
 // TableVersionToProto describes the version of t.

@@ -53,17 +53,17 @@ func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
 // the master's: those may count truncated messages, and the table's version is what says in which log they count.
 func (se *session) applyDelta(ctx context.Context, d *table.Delta) (table.MergeReport, error) {
 	tables := se.syncer.tables
-	own := tables.Snapshot(d.Kind).Version().State
+	own := tables.Snapshot(d.Kind).Version().Epoch
 	if !d.Kind.IsOffsetTable() {
 		// The table of a new generation replaces the local one even if it is empty. Only a storage's epochs have
 		// generations: a master without a storage may take its epoch from the clock.
-		isNewGeneration := se.epochHistory != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
+		isNewGeneration := se.epochHistory != nil && epochs.GenerationOf(d.To.Epoch) > epochs.GenerationOf(own)
 		return tables.ApplyMasterDelta(ctx, d, table.ApplyOptions{Force: d.Full && isNewGeneration})
 	}
-	if se.epochHistory == nil || d.To.State <= own {
+	if se.epochHistory == nil || d.To.Epoch <= own {
 		return tables.ApplyMasterDelta(ctx, d, table.ApplyOptions{})
 	}
-	if d.To.State != se.epochHistory.Last().Epoch { // the same node leads in another epoch
+	if d.To.Epoch != se.epochHistory.Last().Epoch { // the same node leads in another epoch
 		return table.MergeReport{}, errMasterGone
 	}
 	if err := se.syncer.opts.SaveHistory(se.epochHistory); err != nil {

@@ -178,7 +178,7 @@ func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 		var own forcedTables
 		se := &session{syncer: &Syncer{tables: &own}, epochHistory: log}
 		_, err := se.applyDelta(t.Context(),
-			&table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})
+			&table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{Epoch: epoch}})
 		if err != nil || own.forced != want {
 			t.Errorf("with the lineage %v, forced is %t: %v", log, own.forced, err)
 		}

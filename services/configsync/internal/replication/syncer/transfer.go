@@ -53,7 +53,7 @@ func (se *session) applyTransfer(
 		st.RecordSuccess(ResultUnchanged)
 		return nil
 	}
-	if err := se.awaitStorageCatchUp(ctx, own.Version().State, h); err != nil {
+	if err := se.awaitStorageCatchUp(ctx, own.Version().Epoch, h); err != nil {
 		return err
 	}
 	report, err := se.applyDelta(tracing.Untraced(ctx), d) // The measurement has the time of the save.

@@ -66,7 +66,7 @@ func (s *Service) commitAsActingMaster(
 		if err := cs[i].Validate(); err != nil {
 			return nil, withFieldPath("offsets", i, err)
 		}
-		cs[i].Offset = min(cs[i].Offset, s.queues.Bounds(ctx, cs[i].Topic, cs[i].QueueID).Max)
+		cs[i].Offset = min(cs[i].Offset, s.queues.RecentQueueBounds(ctx, cs[i].Topic, cs[i].QueueID).Max)
 	}
 	if err := s.Coordinator.CommitAsActingMaster(ctx, req.GetSession(), cs); err != nil {
 		return nil, err

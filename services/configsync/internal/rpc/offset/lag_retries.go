@@ -101,7 +101,7 @@ func (c *waitingRetryCache) retriesOf(ctx context.Context, topic, group string) 
 	if !c.isLoaded {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
-		c.byGroup, c.err = c.storage.WaitingRetries(ctx, c.onlyGroup)
+		c.byGroup, c.err = c.storage.WaitingRetriesByGroup(ctx, c.onlyGroup)
 		c.isLoaded = true
 	}
 	if c.err != nil {

@@ -38,7 +38,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if parent == req.GetTopic() {
 		write = (*Service).resetLite
 	}
-	isLite := parent == req.GetTopic() || table.IsLiteTopic(req.GetTopic())
+	isLite := parent == req.GetTopic() || table.IsLiteTopicQueue(req.GetTopic())
 	saved, err := withExpiryPaused(ctx, s, isLite && !req.GetDryRun(), write, req)
 	if err != nil {
 		return nil, err

@@ -56,13 +56,13 @@ type Tables interface {
 type StorageQueues interface {
 	// CheckNotBeyondEnd refuses an offset after the queue's end.
 	CheckNotBeyondEnd(ctx context.Context, topic string, queue int32, offset int64) error
-	Bounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
+	RecentQueueBounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
 	LogState(ctx context.Context) (storageclient.LogState, error)
 	ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
 	LiteTopics(ctx context.Context, parent, name string) (map[string]storageclient.LiteTopic, error)
 	OffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	StoreTimes(ctx context.Context, positions []storageclient.QueuePosition) ([]int64, error)
-	WaitingRetries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
+	WaitingRetriesByGroup(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
 }
 
 // Coordinator is the coordinator of groups that share queues.
@@ -226,7 +226,7 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 			at = entry.QueueOffset{Queue: c.QueueID, Offset: entry.NoOffset}
 		}
 		if max(at.Offset, 0) < c.Offset {
-			if b := s.queues.Bounds(ctx, c.Topic, c.QueueID); at.Offset < b.Min {
+			if b := s.queues.RecentQueueBounds(ctx, c.Topic, c.QueueID); at.Offset < b.Min {
 				s.Coordinator.LagAndLoss(c.Group, c.Topic, at, b)
 			}
 		}

@@ -46,7 +46,7 @@ func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.
 			all = append(all, r)
 		}
 	}
-	for key, own := range offsets.GroupOffsets(entry.OffsetKey(topic, "")) {
+	for key, own := range offsets.ScanGroupOffsets(entry.OffsetKey(topic, "")) {
 		if _, group, _ := entry.SplitOffsetKey(key); own.HasAnyOffset() {
 			for _, start := range starts {
 				forward(table.Reset{Topic: topic, Group: group, QueueID: start.Queue, Offset: start.Offset})

@@ -38,8 +38,8 @@ type Cleaner struct {
 	Log         *slog.Logger
 
 	offsetTracker, topicTracker changeTracker
-	// unusedSinceByTopic has the deleted topics that may have offsets, and for each group there since when it is idle.
-	unusedSinceByTopic map[string]map[string]time.Time
+	// idleSinceByTopicGroup has the deleted topics that may have offsets, and for each group there since when it is idle.
+	idleSinceByTopicGroup map[string]map[string]time.Time
 }
 
 // Run cleans until ctx ends, and then returns nil.
@@ -53,7 +53,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 			return nil
 		}
 		if c.Deleter.ListQueues == nil || c.Deleter.Leader.BeginWrite() != nil {
-			c.offsetTracker, c.topicTracker, c.unusedSinceByTopic = changeTracker{}, changeTracker{}, nil
+			c.offsetTracker, c.topicTracker, c.idleSinceByTopicGroup = changeTracker{}, changeTracker{}, nil
 			lookedAtGroups = time.Now()
 			continue
 		}
@@ -78,13 +78,13 @@ func (c *Cleaner) trackDeletedTopics() {
 		if !offsets.InternalOffsets(table.TopicDeletionMarker(topic)).HasAnyOffset() {
 			return
 		}
-		if c.unusedSinceByTopic == nil {
-			c.unusedSinceByTopic = map[string]map[string]time.Time{}
+		if c.idleSinceByTopicGroup == nil {
+			c.idleSinceByTopicGroup = map[string]map[string]time.Time{}
 		}
-		if c.unusedSinceByTopic[topic] == nil {
-			c.unusedSinceByTopic[topic] = map[string]time.Time{}
+		if c.idleSinceByTopicGroup[topic] == nil {
+			c.idleSinceByTopicGroup[topic] = map[string]time.Time{}
 		}
-		delete(c.unusedSinceByTopic[topic], group)
+		delete(c.idleSinceByTopicGroup[topic], group)
 	}
 	topics, deleted, anew := c.topicTracker.changesSinceLastCall(c.Deleter.Tables.Snapshot(entry.Topics))
 	if anew {
@@ -107,7 +107,7 @@ func (c *Cleaner) trackDeletedTopics() {
 func (c *Cleaner) removeUnusedOffsets(ctx context.Context, now time.Time) (err error) {
 	c.trackDeletedTopics()
 	var all []table.Reset
-	for _, topic := range slices.Sorted(maps.Keys(c.unusedSinceByTopic)) {
+	for _, topic := range slices.Sorted(maps.Keys(c.idleSinceByTopicGroup)) {
 		resets, failure := c.unusedOffsetRemovals(ctx, now, topic)
 		if all, err = append(all, resets...), failure; err != nil {
 			break
@@ -134,11 +134,11 @@ func (c *Cleaner) unusedOffsetRemovals(ctx context.Context, now time.Time, topic
 			byGroup[group] = append(byGroup[group], resets...)
 		}
 	}
-	ends, gone := offsets.InternalOffsetRemovals(table.EndsAtDeletion(topic)), offsets.InternalOffsetRemovals(table.TopicDeletionMarker(topic))
-	unusedSince := c.unusedSinceByTopic[topic]
+	ends, gone := offsets.InternalOffsetRemovals(table.EndsAtDeletionKey(topic)), offsets.InternalOffsetRemovals(table.TopicDeletionMarker(topic))
+	unusedSince := c.idleSinceByTopicGroup[topic]
 	switch hadMessages := len(c.Deleter.EndsAtDeletion(topic)) > 0; {
 	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Deleter.IsTopicDeleted(topic):
-		delete(c.unusedSinceByTopic, topic)
+		delete(c.idleSinceByTopicGroup, topic)
 		return nil, nil
 	case !c.Deleter.IsTopicDeleted(topic): // The topic has been created again.
 		return nil, c.Deleter.clearTopicMarker(ctx, topic, gone)

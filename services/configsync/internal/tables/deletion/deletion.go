@@ -64,7 +64,7 @@ func (m *Deleter) deleteAndMarkTopic(
 		markers = append(markers, table.TopicDeletionMarker(name).NewCommit(0, 0))
 	}
 	for id, b := range ends[name] {
-		if marker := table.EndsAtDeletion(name).NewCommit(id, b.Max); marker.Validate() == nil {
+		if marker := table.EndsAtDeletionKey(name).NewCommit(id, b.Max); marker.Validate() == nil {
 			markers = append(markers, marker)
 		}
 	}
@@ -84,7 +84,7 @@ func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Preco
 	if err := m.Tables.FlushCommits(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.offsetsByGroup.entriesOfGroup(m.Tables, name))))
+	own := maps.Collect(table.NonInternalOffsets(slices.Values(m.offsetsByGroup.entriesOfGroup(m.Tables, name))))
 	marker := table.GroupDeletionMarker(name).NewCommit(0, 0)
 	switch hadEntry := err == nil; {
 	case marker.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.exclusiveRetryTopics(name)) == 0):
@@ -119,7 +119,7 @@ func (m *Deleter) saveMarkers(ctx context.Context, markers ...table.Commit) erro
 
 // EndsAtDeletion returns the ends that the queues of a topic had when it was last deleted, by queue.
 func (m *Deleter) EndsAtDeletion(topic string) []entry.QueueOffset {
-	markers := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletion(topic))
+	markers := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletionKey(topic))
 	if markers == nil {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (m *Deleter) AreOffsetsOfDeletedTopic(topic string, offsets *entry.Offsets)
 	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return false
 	}
-	marker := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletion(topic))
+	marker := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletionKey(topic))
 	if !marker.HasAnyOffset() && !m.IsTopicDeleted(topic) { // release 4 sets only the first of these markers
 		return false
 	}

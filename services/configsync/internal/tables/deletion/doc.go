@@ -2,7 +2,7 @@
 //
 // A deletion removes an entry of a table, and the messages stay. But a name that is used again should start empty for a
 // new group, and what is deleted should have no lag. So three kinds of deletion markers are kept among the consumer
-// offsets: [table.EndsAtDeletion], [table.TopicDeletionMarker] and [table.GroupDeletionMarker].
+// offsets: [table.EndsAtDeletionKey], [table.TopicDeletionMarker] and [table.GroupDeletionMarker].
 //
 // As offsets they are saved, replicated, exported, and lowered when the log is truncated, also by nodes of earlier
 // releases. A marker is set after its deletion, so a crash in between hides nothing.

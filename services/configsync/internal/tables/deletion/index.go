@@ -21,7 +21,7 @@ func (f *changeTracker) changesSinceLastCall(
 	seen := f.seenVersion
 	f.seenVersion = t.Version()
 	// Between two epochs the node may have been acting master, which changes offsets and keeps their version.
-	if seen.IsZero() || seen.State != t.Version().State {
+	if seen.IsZero() || seen.Epoch != t.Version().Epoch {
 		return t.Ascend(""), nil, true
 	}
 	d, known := t.DeltaSince(seen)

@@ -39,7 +39,7 @@ func readsPopRetryTopic(offsets *table.Table, group, retryTopic string) bool {
 // underscores.
 func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 	saved := m.Tables.Snapshot(entry.ConsumerOffsets)
-	for key, offsets := range saved.GroupOffsets(entry.OffsetKey(retryTopic, "")) {
+	for key, offsets := range saved.ScanGroupOffsets(entry.OffsetKey(retryTopic, "")) {
 		if _, other, _ := entry.SplitOffsetKey(key); offsets.HasAnyOffset() && other != group {
 			return true
 		}
@@ -98,7 +98,7 @@ func (m *Deleter) deleteIfDrained(ctx context.Context, group, topic string) erro
 	offsets := m.Tables.Snapshot(entry.ConsumerOffsets)
 	for id, b := range ends[topic] {
 		at, _ := offsets.Offset(topic, group, id)
-		start, _ := offsets.InternalOffsets(table.EndsAtDeletion(topic)).Get(id)
+		start, _ := offsets.InternalOffsets(table.EndsAtDeletionKey(topic)).Get(id)
 		if max(at.Offset, start.Offset, b.Min) < b.Max {
 			return nil
 		}

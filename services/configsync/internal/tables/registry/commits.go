@@ -231,12 +231,12 @@ func joinKeepingVersion(own *table.Table, byGroup map[groupQueueKey][]entry.Queu
 // left out. So are commits in lite topics, unless the table has applied exactly as many expiries as the caller knows.
 func (r *Registry) CommitAsActingMaster(ctx context.Context, epoch, expiries int64, batch []table.Commit) error {
 	return r.stores[entry.ConsumerOffsets].applyAndSave(ctx, queuedChange{apply: func(own *table.Table) (*table.Table, error) {
-		if own.Version().State != epoch {
+		if own.Version().Epoch != epoch {
 			return nil, ErrPrecondition.WithField("version").With("have", own.Version()).With("epoch", epoch)
 		}
 		byGroup := map[groupQueueKey][]entry.QueueOffset{}
 		for _, c := range batch {
-			if table.IsLiteTopic(c.Topic) && own.LiteExpiryCount() != expiries {
+			if table.IsLiteTopicQueue(c.Topic) && own.AppliedLiteExpiries() != expiries {
 				continue
 			}
 			have, exists := own.Offset(c.Topic, c.Group, c.QueueID)

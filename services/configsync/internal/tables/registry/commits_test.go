@@ -109,7 +109,7 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 	}
 	r.SetEpoch(6)
 	commit(t, r, at(160))
-	if v := r.Snapshot(entry.ConsumerOffsets).Version(); v.State != 6 {
+	if v := r.Snapshot(entry.ConsumerOffsets).Version(); v.Epoch != 6 {
 		t.Errorf("in its next epoch: %v", v)
 	}
 }
@@ -237,7 +237,7 @@ func TestAdoptUnderTheOwnVersion(t *testing.T) {
 	own := r.Snapshot(entry.ConsumerOffsets)
 	peer, err := joinKeepingVersion(own, map[groupQueueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
 	must(t, err)
-	_, err = r.AdoptOffsets(t.Context(), own.Kind(), own.Version().State,
+	_, err = r.AdoptOffsets(t.Context(), own.Kind(), own.Version().Epoch,
 		table.OffsetSource{}, []table.OffsetSource{{Table: peer}})
 	must(t, err)
 	again := reopen(t, r, memfs.OnlySynced)

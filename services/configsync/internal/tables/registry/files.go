@@ -106,7 +106,7 @@ func (s *tableStore) beginFileSave() (t *table.Table, due bool, err error) {
 	if err := s.registry.checkUsable(); err != nil {
 		return t, true, err
 	}
-	return t, true, s.disk.BeginSave(t)
+	return t, true, s.disk.RotateJournalFor(t)
 }
 
 func (s *tableStore) replaceFile(t *table.Table) error {

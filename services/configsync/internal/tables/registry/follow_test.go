@@ -98,7 +98,7 @@ func TestRoundRemovesNoEntries(t *testing.T) {
 	old := master.Snapshot(entry.Topics).FullDelta()
 	putTopics(t, master, "one-more")
 	full := master.Snapshot(entry.Topics).FullDelta()
-	empty := &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: 9}}
+	empty := &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{Epoch: 9}}
 	half := *full
 	half.Entries = half.Entries[:20]
 	other := *old
@@ -227,7 +227,7 @@ func TestImport(t *testing.T) {
 		{in, ImportOptions{DryRun: true, Replace: true}, ImportResult{Added: 1, Updated: 1, Removed: 1}, 2, 100},
 		{in, ImportOptions{}, ImportResult{Added: 1, Updated: 1}, 3, 100},
 		{in, ImportOptions{Replace: true}, ImportResult{Removed: 1, Unchanged: 2}, 2, 100},
-		{off, ImportOptions{}, ImportResult{Updated: 1, KeptHigherOffsets: 1}, 2, 100},
+		{off, ImportOptions{}, ImportResult{Updated: 1, KeptHigherCount: 1}, 2, 100},
 		{off, ImportOptions{Replace: true}, ImportResult{Updated: 1}, 2, 40},
 	} {
 		got, err := r.Import(t.Context(), step.in, step.o)

@@ -19,7 +19,7 @@ type ImportOptions struct {
 // ImportResult counts entries: topics, groups, topic@group pairs, delay levels.
 type ImportResult struct {
 	Added, Updated, Removed, Unchanged int
-	KeptHigherOffsets                  int // offsets that are lower in the imported table and were kept
+	KeptHigherCount                    int // offsets that are lower in the imported table and were kept
 }
 
 // Import takes a table that an operator brings, such as RocketMQ's file. With Replace it completes a table that was
@@ -43,7 +43,7 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 				table.FollowJavaOptions{TakeLowerOffsets: o.Replace}, r.nowMS())
 			return next, report, err
 		}
-		next, report, err = r.importEntries(own, in)
+		next, report, err = r.upsertImportedConfigs(own, in)
 		return next, report, err
 	}
 	var err error
@@ -63,14 +63,14 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	}
 	out := ImportResult{Added: report.Added, Updated: report.Updated, Removed: report.Removed, Unchanged: in.Len() - report.Added - report.Updated}
 	if !o.Replace {
-		out.KeptHigherOffsets = report.LowerJavaOffsetCount
+		out.KeptHigherCount = report.LowerJavaOffsetCount
 	}
 	return out, nil
 }
 
-// importEntries adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and
+// upsertImportedConfigs adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and
 // removes none.
-func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.MergeReport, error) {
+func (r *Registry) upsertImportedConfigs(own, in *table.Table) (*table.Table, table.MergeReport, error) {
 	var report table.MergeReport
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	forbid := map[string][]string{}

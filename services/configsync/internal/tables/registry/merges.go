@@ -80,8 +80,8 @@ func (r *Registry) AdoptOffsets(
 
 // HasOffsetsOfEpoch reports whether a table of offsets has a version of an epoch.
 func (r *Registry) HasOffsetsOfEpoch(epoch int64) bool {
-	return r.Snapshot(entry.ConsumerOffsets).Version().State == epoch ||
-		r.Snapshot(entry.DelayOffsets).Version().State == epoch
+	return r.Snapshot(entry.ConsumerOffsets).Version().Epoch == epoch ||
+		r.Snapshot(entry.DelayOffsets).Version().Epoch == epoch
 }
 
 // FollowJava takes a Java master's table, see table.FollowJava. With TakeLowerOffsets it acts as an operator's import
@@ -116,7 +116,7 @@ func (r *Registry) MarkAsSlaveCopies(ctx context.Context) error {
 }
 
 func (s *tableStore) hasForeignEpoch(t *table.Table) bool {
-	return s.foreignEpochVersion.State > 0 && t.Version() == s.foreignEpochVersion
+	return s.foreignEpochVersion.Epoch > 0 && t.Version() == s.foreignEpochVersion
 }
 
 // HasForeignEpoch reports whether a table is unchanged since it was read from a file whose state version the journal
@@ -130,7 +130,7 @@ func (r *Registry) HasForeignEpoch(kind entry.Kind) bool {
 func (r *Registry) CapForeignEpoch(ctx context.Context, kind entry.Kind, state int64) error {
 	s := r.stores[kind]
 	return s.applyAndSave(ctx, queuedChange{apply: func(t *table.Table) (*table.Table, error) {
-		if !s.hasForeignEpoch(t) || t.Version().State <= state {
+		if !s.hasForeignEpoch(t) || t.Version().Epoch <= state {
 			return t, nil
 		}
 		return t.WithStateVersion(state), nil

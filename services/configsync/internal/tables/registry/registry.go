@@ -186,7 +186,7 @@ func (r *Registry) BeginEpoch(ctx context.Context, epoch int64) error {
 	}
 	r.SetEpoch(epoch)
 	for _, kind := range entry.Kinds() {
-		if r.Snapshot(kind).Version().State == epoch {
+		if r.Snapshot(kind).Version().Epoch == epoch {
 			continue // the same epoch goes on after a restart
 		}
 		err := r.editAndSave(ctx, kind, func(e *table.Edit) error {

@@ -22,7 +22,7 @@ func TestChangesAreSavedThenPublished(t *testing.T) {
 	r := open(t, newDisk(t))
 	r.SetEpoch(3)
 	made, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Precondition{MustNotExist: true})
-	if err != nil || made.Revision != 1 || r.Snapshot(entry.Topics).Version().State != 3 {
+	if err != nil || made.Revision != 1 || r.Snapshot(entry.Topics).Version().Epoch != 3 {
 		t.Fatalf("%+v, %v, %v", made, r.Snapshot(entry.Topics).Version(), err)
 	}
 	_, err = r.PutGroup(t.Context(), entry.NewGroup("G"), Precondition{})

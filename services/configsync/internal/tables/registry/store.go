@@ -172,7 +172,7 @@ func (s *tableStore) applyBatch(t *table.Table, batch []*queuedChange) (next *ta
 			c.err = err
 			continue
 		}
-		c.updateTracedCallers(t, after)
+		c.labelOrDropTracedCallers(t, after)
 		t = after
 		repaired = repaired || repairs
 	}

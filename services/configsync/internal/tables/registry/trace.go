@@ -39,8 +39,8 @@ func (c *commitBuffer) recordCaller(ctx context.Context, first table.Commit) {
 	}
 }
 
-// updateTracedCallers records what a change has made of a table. A change without an effect has no save to show.
-func (c *queuedChange) updateTracedCallers(before, after *table.Table) {
+// labelOrDropTracedCallers records what a change has made of a table. A change without an effect has no save to show.
+func (c *queuedChange) labelOrDropTracedCallers(before, after *table.Table) {
 	if after == before {
 		c.tracedCallers = nil
 	} else if len(c.tracedCallers) > 0 && c.tracedCallers[0].entryKey == "" {

@@ -47,8 +47,8 @@ func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 // AllOffsets returns the offsets of groups, sorted by topic@group, from a key on. It includes buffered commits, also of
 // groups that have no saved offset yet. Removed offsets appear as NoOffset, and internal offsets do not appear.
 func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
-	return table.GroupOffsetsIn(func(yield func(table.Entry) bool) {
-		saved, buffered := r.savedAndBufferedOffsets(from)
+	return table.NonInternalOffsets(func(yield func(table.Entry) bool) {
+		saved, buffered := r.tableAndBufferedCommits(from)
 		keys := slices.Sorted(maps.Keys(buffered))
 		for e := range saved.Ascend(from) {
 			for ; len(keys) > 0 && keys[0] < e.Key; keys = keys[1:] {
@@ -72,7 +72,7 @@ func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	})
 }
 
-func (r *Registry) savedAndBufferedOffsets(from string) (*table.Table, map[string][]entry.QueueOffset) {
+func (r *Registry) tableAndBufferedCommits(from string) (*table.Table, map[string][]entry.QueueOffset) {
 	c := &r.commitBuffer
 	c.mu.Lock()
 	defer c.mu.Unlock()

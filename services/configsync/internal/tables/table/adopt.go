@@ -36,11 +36,11 @@ type OffsetSource struct {
 	HasForeignEpoch bool
 }
 
-func (s OffsetSource) heldOffset(key string, queue int32) (int64, bool) {
+func (s OffsetSource) retryHold(key string, queue int32) (int64, bool) {
 	if !s.MayLackRetries || s.Table.kind != entry.ConsumerOffsets {
 		return 0, false
 	}
-	return s.Table.heldOffset(key, queue)
+	return s.Table.retryHold(key, queue)
 }
 
 // ExceedsLimit reports whether an offset lies beyond the limit.
@@ -58,7 +58,7 @@ func (s OffsetSource) ExceedsLimit() bool {
 // WithOffsetsCapped returns a table of consumer offsets in which no offset exceeds the limit. Unlike AdoptOffsets it
 // counts no reset, so the result must not be saved or joined with another node's table.
 func (t *Table) WithOffsetsCapped(limit OffsetLimit) *Table {
-	e := t.Edit(t.version.State, 0)
+	e := t.Edit(t.version.Epoch, 0)
 	for in := range t.Ascend("") {
 		if offsets, ok := in.Value.(*entry.Offsets); ok {
 			queues := slices.Collect(offsets.All())
@@ -94,7 +94,7 @@ func AdoptOffsets(own OffsetSource, peers []OffsetSource, epoch, nowMS int64) (n
 	if lowered, err = e.clampOffsets(append([]OffsetSource{own}, peers...)); err != nil {
 		return own.Table, 0, err
 	}
-	if joined != own.Table || joined.version.State < epoch {
+	if joined != own.Table || joined.version.Epoch < epoch {
 		e.ForceNewVersion()
 	}
 	next = e.buildTable()
@@ -112,7 +112,7 @@ func (e *Edit) clampOffsets(sources []OffsetSource) (int, error) {
 		var low []entry.QueueOffset
 		for q := range asOffsets(i.Value).All() {
 			// Sharing members may have finished a message above an offset that has not moved.
-			_, held := sources[0].heldOffset(i.Key, q.Queue)
+			_, held := sources[0].retryHold(i.Key, q.Queue)
 			if end := highestValidOffset(sources, i.Key, q); q.Offset > end || held {
 				low = append(low, entry.QueueOffset{Queue: q.Queue, ResetEpoch: epoch, Offset: min(q.Offset, end)})
 			}
@@ -140,12 +140,12 @@ func highestValidOffset(sources []OffsetSource, key string, joined entry.QueueOf
 		}
 		e, _ := s.Table.Get(key)
 		q, ok := asOffsets(e.Value).Get(queue)
-		if hold, held := s.heldOffset(key, queue); held {
+		if hold, held := s.retryHold(key, queue); held {
 			q.Offset = min(q.Offset, hold)
 		}
 		if ok && q.Offset > end {
 			limit := s.Limit.forQueue(s.Table.kind, key, queue)
-			if q.Offset > limit && (s.HasForeignEpoch || s.Table.version.State == 0) && isLiteTopicKey(key) {
+			if q.Offset > limit && (s.HasForeignEpoch || s.Table.version.Epoch == 0) && isLiteTopicKey(key) {
 				limit = 0 // RocketMQ expires a lite topic without a record, so the offset may be from before an expiry.
 			}
 			end = max(end, min(q.Offset, limit))

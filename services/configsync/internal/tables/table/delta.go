@@ -61,12 +61,12 @@ func (t *Table) hasDeltaSince(v entry.Version) bool {
 	}
 	ended := int64(-1)
 	for _, s := range t.pastEpochs {
-		if s.epoch == v.State && v.Counter > ended && v.Counter <= s.lastCounter {
+		if s.epoch == v.Epoch && v.Counter > ended && v.Counter <= s.lastCounter {
 			return true
 		}
 		ended = s.lastCounter
 	}
-	return v.State == t.version.State && v.Counter > ended
+	return v.Epoch == t.version.Epoch && v.Counter > ended
 }
 
 func (t *Table) deltaSince(v entry.Version) *Delta {

@@ -18,7 +18,7 @@ type forbiddenTopics map[string]map[string]int64
 
 // readForbidden reads forbiddenField. What is of another shape forbids nothing.
 func readForbidden(unknown []entry.RawJSONField) forbiddenTopics {
-	raw := entry.GetField(unknown, forbiddenField)
+	raw := entry.GetRawField(unknown, forbiddenField)
 	if raw == "" {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (e *Edit) SetForbiddenTopics(groups map[string][]string) error {
 		return nil
 	}
 	maps.DeleteFunc(all, func(_ string, topics map[string]int64) bool { return len(topics) == 0 })
-	fields, size := entry.SetField(slices.Clone(e.draft.unknownFields), all.toJSONField()), 0
+	fields, size := entry.SetRawField(slices.Clone(e.draft.unknownFields), all.toJSONField()), 0
 	for _, f := range fields {
 		size += len(f.Name) + len(f.Raw)
 	}

@@ -14,8 +14,8 @@ import (
 // the offsets that it is about. FORMAT.md lists the internal offsets.
 type InternalOffsetKey struct{ topic, group string }
 
-// HeldOffsetKey is where a group goes on at another master, because a retry of a later message is on no slave yet.
-func HeldOffsetKey(topic, group string) InternalOffsetKey {
+// RetryHoldKey is where a group goes on at another master, because a retry of a later message is on no slave yet.
+func RetryHoldKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.Held + group}
 }
 
@@ -35,8 +35,8 @@ func SkippedBacklogEndKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.SkippedEnd + group}
 }
 
-// EndsAtDeletion is where the queues of a topic ended at its last deletion.
-func EndsAtDeletion(topic string) InternalOffsetKey {
+// EndsAtDeletionKey is where the queues of a topic ended at its last deletion.
+func EndsAtDeletionKey(topic string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.EndsAtDeletion}
 }
 
@@ -80,14 +80,14 @@ func isInternalKey(key string) bool {
 	return topic == internaloffset.GroupDeleted || strings.HasPrefix(group, internaloffset.Prefix)
 }
 
-// GroupOffsets returns the offsets of consumer groups whose keys begin with a prefix, in the order of the keys.
-func (t *Table) GroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets] {
-	return GroupOffsetsIn(t.ScanPrefix(prefix, ""))
+// ScanGroupOffsets returns the offsets of consumer groups whose keys begin with a prefix, in the order of the keys.
+func (t *Table) ScanGroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets] {
+	return NonInternalOffsets(t.ScanPrefix(prefix, ""))
 }
 
-// GroupOffsetsIn returns the offsets of consumer groups among some entries, by their keys. It leaves out the internal
+// NonInternalOffsets returns the offsets of consumer groups among some entries, by their keys. It leaves out the internal
 // offsets.
-func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
+func NonInternalOffsets(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 	return func(yield func(string, *entry.Offsets) bool) {
 		for e := range entries {
 			if !isInternalKey(e.Key) && !yield(e.Key, asOffsets(e.Value)) {
@@ -131,35 +131,35 @@ func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 	return b.Table(t.Version(), t.VersionForm(), t.UnknownFields()), nil
 }
 
-// IsHeldOffset reports whether an entry is a held offset that has not been released.
-func (e Entry) IsHeldOffset() bool {
+// IsRetryHold reports whether an entry is a held offset that has not been released.
+func (e Entry) IsRetryHold() bool {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).HasAnyOffset()
 }
 
-// HeldOffsetRemovals returns the resets that release all held offsets.
-func (t *Table) HeldOffsetRemovals() (all []Reset) {
+// RetryHoldRemovals returns the resets that release all held offsets.
+func (t *Table) RetryHoldRemovals() (all []Reset) {
 	for e := range t.Ascend("") {
-		if e.IsHeldOffset() {
+		if e.IsRetryHold() {
 			all = append(all, e.OffsetRemovals()...)
 		}
 	}
 	return all
 }
 
-// heldOffset returns the held offset of a queue of the entry with this key.
-func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
+// retryHold returns the held offset of a queue of the entry with this key.
+func (t *Table) retryHold(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
-	hold, ok := t.InternalOffsets(HeldOffsetKey(topic, group)).Get(queue)
+	hold, ok := t.InternalOffsets(RetryHoldKey(topic, group)).Get(queue)
 	return hold.Offset, ok && hold.Offset != entry.NoOffset
 }
 
-// WithoutHeldOffsets returns a table of consumer offsets whose held offsets are released. It counts no reset, so the
+// WithoutRetryHolds returns a table of consumer offsets whose held offsets are released. It counts no reset, so the
 // result is only for an export.
-func (t *Table) WithoutHeldOffsets() *Table {
-	e := t.Edit(t.version.State, t.version.Timestamp)
+func (t *Table) WithoutRetryHolds() *Table {
+	e := t.Edit(t.version.Epoch, t.version.Timestamp)
 	for in := range t.Ascend("") {
-		if in.IsHeldOffset() {
+		if in.IsRetryHold() {
 			queues := slices.Collect(asOffsets(in.Value).All())
 			for i := range queues {
 				queues[i].Offset = entry.NoOffset

@@ -13,11 +13,11 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		hold       InternalOffsetKey
 		key, owner string
 	}{
-		{HeldOffsetKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
+		{RetryHoldKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
 		{LastResetTargetKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_TO_G", "G"},
 		{EndAtLastResetKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
 		{SkippedBacklogEndKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
-		{EndsAtDeletion("T"), "T@CID_RMQ_SYS_TANDEM_DELETED", ""},
+		{EndsAtDeletionKey("T"), "T@CID_RMQ_SYS_TANDEM_DELETED", ""},
 		{TopicDeletionMarker("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
 		{GroupDeletionMarker("G"), "rmq_sys_TANDEM_DELETED@G", "G"},
 	} {
@@ -32,14 +32,14 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		if owner, ok := stored.ConsumerGroup(); owner != c.owner || ok != (c.owner != "") {
 			t.Errorf("%s: the owner is %q, %t", c.key, owner, ok)
 		}
-		if groups := maps.Collect(offsets.GroupOffsets("")); len(groups) != 1 || groups["T@G"] == nil {
+		if groups := maps.Collect(offsets.ScanGroupOffsets("")); len(groups) != 1 || groups["T@G"] == nil {
 			t.Errorf("%s: the offsets of groups are %v", c.key, groups)
 		}
 		removals := []Reset{c.hold.NewReset(1, entry.NoOffset)}
 		if got := offsets.InternalOffsetRemovals(c.hold); !slices.Equal(got, removals) {
 			t.Errorf("%s: the removals are %v", c.key, got)
 		}
-		if got := offsets.HeldOffsetRemovals(); slices.Equal(got, removals) != (c.hold == HeldOffsetKey("T", "G")) {
+		if got := offsets.RetryHoldRemovals(); slices.Equal(got, removals) != (c.hold == RetryHoldKey("T", "G")) {
 			t.Errorf("%s: the removals of holds are %v", c.key, got)
 		}
 	}

@@ -76,7 +76,7 @@ func FollowJava(own, java *Table, o FollowJavaOptions, nowMS int64) (*Table, Mer
 	if own.kind != java.kind {
 		return own, MergeReport{}, ErrKind.With("kind", own.kind).With("got", java.kind)
 	}
-	e := own.Edit(own.version.State, nowMS)
+	e := own.Edit(own.version.Epoch, nowMS)
 	var r MergeReport
 	var err error
 	if own.kind.IsOffsetTable() {

@@ -103,7 +103,7 @@ func applyIncrementalDelta(own *Table, d *Delta) (*Table, MergeReport, error) {
 	if d.To.Compare(own.version) < 0 || d.To.Counter < own.version.Counter {
 		return own, MergeReport{}, ErrOlder.With("kind", own.kind).With("have", own.version).With("got", d.To)
 	}
-	e := own.Edit(d.To.State, d.To.Timestamp)
+	e := own.Edit(d.To.Epoch, d.To.Timestamp)
 	e.nextVersion, e.revision = d.To, d.To.Counter
 	e.ForceNewVersion()
 	if !d.UnknownFieldsUnchanged {
@@ -124,7 +124,7 @@ func applyIncrementalDelta(own *Table, d *Delta) (*Table, MergeReport, error) {
 	r.Changed = true
 	r.ContentDiffers = next.ContentHash() != d.TableHash
 	// A delta of an expiry cannot name the offsets that only this node has. A join with the full table drops them.
-	if r.ContentDiffers && (!own.kind.IsOffsetTable() || next.LiteExpiryCount() > own.LiteExpiryCount()) {
+	if r.ContentDiffers && (!own.kind.IsOffsetTable() || next.AppliedLiteExpiries() > own.AppliedLiteExpiries()) {
 		return own, MergeReport{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, nil
@@ -207,7 +207,7 @@ func joinMasterOffsets(own, master *Table) (*Table, MergeReport, error) {
 func joinOffsets(own, other *Table, v entry.Version) (*Table, MergeReport, error) {
 	var r MergeReport
 	b := NewBuilder(own.kind)
-	ownOutdated, otherOutdated := own.outdatedKeyFilter(other), other.outdatedKeyFilter(own)
+	ownOutdated, otherOutdated := own.staleLiteKeyFilter(other), other.staleLiteKeyFilter(own)
 	onlyTheirs := other.Len()
 	for e := range own.Ascend("") {
 		theirs, both := other.Get(e.Key)

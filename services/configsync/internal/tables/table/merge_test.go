@@ -25,7 +25,7 @@ func TestMergeRejectsBadMasterTables(t *testing.T) {
 	wrong.Deleted = nil
 	gap, _ := next.DeltaSince(master.Version())
 	gap.From.Counter++
-	back := &Delta{Kind: entry.Topics, From: slave.Version(), To: entry.Version{State: 1}, TableHash: 1, UnknownFieldsUnchanged: true}
+	back := &Delta{Kind: entry.Topics, From: slave.Version(), To: entry.Version{Epoch: 1}, TableHash: 1, UnknownFieldsUnchanged: true}
 	stray, _ := next.DeltaSince(master.Version())
 	stray.Entries = []Entry{{Key: "g", Value: entry.NewGroup("g")}}
 	for name, c := range map[string]struct {

@@ -16,7 +16,7 @@ func slaveCopyVersion(v entry.Version) entry.Version {
 // offsets that its master has deleted, lacks the forbidden topics, and counts its versions further than the master.
 // A table that is empty, or that a master of Tandem has versioned, stays as it is.
 func (t *Table) AsSlaveCopy() *Table {
-	if t.version.State > 0 || t.Len() == 0 || t.isSlaveCopy() {
+	if t.version.Epoch > 0 || t.Len() == 0 || t.isSlaveCopy() {
 		return t
 	}
 	b := NewBuilder(t.kind)
@@ -29,7 +29,7 @@ func (t *Table) AsSlaveCopy() *Table {
 
 func (t *Table) isSlaveCopy() bool {
 	v := t.version
-	return v.State == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= maxSlaveCopyTimestamp
+	return v.Epoch == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= maxSlaveCopyTimestamp
 }
 
 // losesAsSlaveCopyTo reports whether t is a slave's copy that loses against other, which is neither such a copy nor the

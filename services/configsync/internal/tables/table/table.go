@@ -211,15 +211,15 @@ func (t *Table) addTombstone(key string, revision int64) {
 // WithStateVersion returns a table that was read from a file, and has not changed since, with another state version.
 func (t *Table) WithStateVersion(state int64) *Table {
 	next := *t
-	next.version.State = state
+	next.version.Epoch = state
 	return &next
 }
 
 // advanceVersion sets the version, and records where the previous epoch has ended.
 func (t *Table) advanceVersion(v entry.Version) {
-	if v.State != t.version.State {
+	if v.Epoch != t.version.Epoch {
 		past := append([]pastEpoch{}, t.pastEpochs...)
-		past = append(past, pastEpoch{epoch: t.version.State, lastCounter: t.version.Counter})
+		past = append(past, pastEpoch{epoch: t.version.Epoch, lastCounter: t.version.Counter})
 		t.pastEpochs = past[max(0, len(past)-maxPastEpochs):]
 	}
 	t.version = v

@@ -15,7 +15,7 @@ import (
 
 func TestEditMakesOneVersion(t *testing.T) {
 	one := topics(t, 3)
-	if one.Version() != (entry.Version{State: 1, Timestamp: 1, Counter: 1}) || one.Len() != 3 {
+	if one.Version() != (entry.Version{Epoch: 1, Timestamp: 1, Counter: 1}) || one.Len() != 3 {
 		t.Fatalf("%v with %d", one.Version(), one.Len())
 	}
 	e := one.Edit(2, 9)
@@ -30,7 +30,7 @@ func TestEditMakesOneVersion(t *testing.T) {
 	testkit.Must(t, e.Put(changed))
 	e.Delete("topic-002")
 	two, d := e.Finish()
-	if two.Version() != (entry.Version{State: 2, Timestamp: 9, Counter: 2}) || len(d.Entries) != 1 || len(d.Deleted) != 1 || d.Full {
+	if two.Version() != (entry.Version{Epoch: 2, Timestamp: 9, Counter: 2}) || len(d.Entries) != 1 || len(d.Deleted) != 1 || d.Full {
 		t.Fatalf("%v, %+v", two.Version(), d)
 	}
 	if one.Len() != 3 || one.Topic("topic-001").Perm != 6 || two.Topic("topic-001") != changed || two.Topic("topic-002") != nil {
@@ -109,10 +109,10 @@ func TestDeltas(t *testing.T) {
 		}
 		for _, v := range []entry.Version{
 			{},
-			{State: 1, Counter: last.Version().Counter},
-			{State: state + 1, Counter: 5},
-			{State: state, Counter: last.Version().Counter + 1},
-			{State: state, Counter: last.Version().Counter, Timestamp: -1},
+			{Epoch: 1, Counter: last.Version().Counter},
+			{Epoch: state + 1, Counter: 5},
+			{Epoch: state, Counter: last.Version().Counter + 1},
+			{Epoch: state, Counter: last.Version().Counter, Timestamp: -1},
 		} {
 			if _, ok := last.DeltaSince(v); ok {
 				t.Errorf("%v: a delta since %v, which was never", kind, v)

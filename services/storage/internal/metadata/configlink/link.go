@@ -266,6 +266,6 @@ func (l *Link) topicTableIsCurrent() (current, waited bool) {
 	if role.WritableEpoch > 0 { // else puts are held back or refused, and so is the message
 		l.setEpoch(role.WritableEpoch)
 	}
-	current = table.HasTable && (l.hasFixedRole || role.WritableEpoch > 0 && table.Version.State >= role.WritableEpoch)
+	current = table.HasTable && (l.hasFixedRole || role.WritableEpoch > 0 && table.Version.Epoch >= role.WritableEpoch)
 	return current, time.Since(l.epochBegan) >= roleGrace
 }

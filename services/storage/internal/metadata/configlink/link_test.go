@@ -38,7 +38,7 @@ type rig struct {
 func start(t *testing.T, address string, change func(*rig)) *rig {
 	r := &rig{
 		t: t, disk: memfs.New(), role: configlink.StorageRole{WritableEpoch: 2},
-		table: topics.State{UpToDate: true, HasTable: true, Version: chunk.Version{State: 2}},
+		table: topics.State{UpToDate: true, HasTable: true, Version: chunk.Version{Epoch: 2}},
 		status: &configsyncv1.StatusResponse{
 			Cluster: "c", BrokerName: "a", NodeId: 1, StorageAddress: "s:1", Open: true, Epoch: 2,
 			Kinds: []*configsyncv1.KindStatus{
@@ -186,7 +186,7 @@ func TestANewMasterWaitsForTheTable(t *testing.T) {
 		r.wait(time.Minute)
 		expect("no other node can have changed it", 3, 0)
 		r.with(func() { r.role.WritableEpoch = 3 })
-		time.AfterFunc(time.Second, func() { r.with(func() { r.table.Version.State = 3 }) })
+		time.AfterFunc(time.Second, func() { r.with(func() { r.table.Version.Epoch = 3 }) })
 		expect("it comes", 3, time.Second)
 		r.with(func() { r.role.WritableEpoch = 4 })
 		expect("it does not come", 0, 5*time.Second)

@@ -258,12 +258,12 @@ func TestShrinks(t *testing.T) {
 
 // TestBadAnswers: whatever a stream brings, or does not, the view stays as it was, says why, and goes on.
 func TestBadAnswers(t *testing.T) {
-	d := &chunk.Delta{IsFullTable: true, To: chunk.Version{State: 9, Counter: 9}, ChangedTopics: []chunk.Topic{topic("X", 1, 1, 6), topic("Y", 1, 1, 6)}}
+	d := &chunk.Delta{IsFullTable: true, To: chunk.Version{Epoch: 9, Counter: 9}, ChangedTopics: []chunk.Topic{topic("X", 1, 1, 6), topic("Y", 1, 1, 6)}}
 	parts := topicstest.EncodeChunks(d, 1)
 	h := topicstest.TransferHeader(d)
 	type answers = []*configsyncv1.WatchResponse
 	delta := *d
-	delta.IsFullTable, delta.From = false, chunk.Version{State: 8}
+	delta.IsFullTable, delta.From = false, chunk.Version{Epoch: 8}
 	wrongKind := topicstest.TransferHeader(d)
 	wrongKind.Version.Kind = configsyncv1.Kind_KIND_DELAY_OFFSETS
 	lie := topicstest.TransferHeader(d)

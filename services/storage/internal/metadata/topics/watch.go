@@ -61,7 +61,7 @@ func (v *View) watch(ctx context.Context, complete bool) (err error) {
 	if s := v.table.Load(); s != nil && !complete {
 		req.Have = &configsyncv1.TableVersion{
 			Kind: configsyncv1.Kind_KIND_TOPICS, Sum: s.tableHash, Entries: int64(s.topicCount),
-			DataVersion: &configsyncv1.DataVersion{StateVersion: s.version.State, Counter: s.version.Counter, Timestamp: s.version.Timestamp},
+			DataVersion: &configsyncv1.DataVersion{StateVersion: s.version.Epoch, Counter: s.version.Counter, Timestamp: s.version.Timestamp},
 		}
 	}
 	stream, err := configsyncv1.NewConfigSyncServiceClient(conn).Watch(ctx, req)
@@ -182,5 +182,5 @@ func (v *View) reportWatchFailure(err error) {
 }
 
 func versionFromProto(v *configsyncv1.DataVersion) chunk.Version {
-	return chunk.Version{State: v.GetStateVersion(), Counter: v.GetCounter(), Timestamp: v.GetTimestamp()}
+	return chunk.Version{Epoch: v.GetStateVersion(), Counter: v.GetCounter(), Timestamp: v.GetTimestamp()}
 }

@@ -36,7 +36,7 @@ type Storage interface {
 		ctx context.Context, parent string, before int64, size int32, token string,
 	) ([]*storagev1.Queue, string, error)
 	ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error)
-	LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error)
+	AllLiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error)
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 }
 
@@ -74,7 +74,7 @@ func (e *Expirer) RoundInterval() time.Duration { return roundMinutes * e.Minute
 func (e *Expirer) offsets() *table.Table { return e.Tables.Snapshot(entry.ConsumerOffsets) }
 
 // AppliedExpiries returns the number of expiries whose offsets are removed.
-func (e *Expirer) AppliedExpiries() int64 { return e.offsets().LiteExpiryCount() }
+func (e *Expirer) AppliedExpiries() int64 { return e.offsets().AppliedLiteExpiries() }
 
 // ApplyUpTo applies the expiries up to count. The function apply has to drop what the coordinator knows of the queues,
 // and to call remove when no commit for them is under way.
@@ -269,7 +269,7 @@ func (e *Expirer) topicState(c Coordinator, q *storagev1.Queue, wildcards []stri
 	if l.MaxOffset > 0 {
 		l.SubscribedGroups = append(l.SubscribedGroups, wildcards...)
 	}
-	for key, offsets := range e.offsets().GroupOffsets(entry.OffsetKey(q.GetTopic(), "")) {
+	for key, offsets := range e.offsets().ScanGroupOffsets(entry.OffsetKey(q.GetTopic(), "")) {
 		_, group, _ := entry.SplitOffsetKey(key)
 		at, ok := offsets.Get(0)
 		if ok && at.Offset != entry.NoOffset && !e.Deletions.IsGroupDeleted(group) {

@@ -32,7 +32,7 @@ func (n *node) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.Get
 	return &storagev1.GetResponse{NextQueueOffset: at + 1, Messages: []*storagev1.StoredMessage{{Message: m}}}, nil
 }
 
-func (*node) LiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
+func (*node) AllLiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
 	q := &storagev1.Queue{MaxQueueOffset: 5}
 	return map[string]*storagev1.Queue{queueOf("a"): q, queueOf("b"): q, queueOf("c"): q}, nil
 }
@@ -105,8 +105,8 @@ func TestATableThatHasMissedRemovedExpiriesLosesItsLiteOffsets(t *testing.T) {
 		offsets := map[string]int64{queueOf("a"): 3, queueOf("b"): 3, "%LMQ%x": 3, "orders": 9}
 		n := &node{offsets: tableOf(1, int64(applied), offsets), expired: []string{"a", "a", "b"}, first: 2}
 		err := n.expirer().ApplyUpTo(t.Context(), 3, func(_ []string, remove func() error) error { return remove() })
-		if err != nil || n.offsets.LiteExpiryCount() != 3 {
-			t.Fatalf("%d expiries are obeyed, %v", n.offsets.LiteExpiryCount(), err)
+		if err != nil || n.offsets.AppliedLiteExpiries() != 3 {
+			t.Fatalf("%d expiries are obeyed, %v", n.offsets.AppliedLiteExpiries(), err)
 		}
 		wantOffsetsIn(t, n.offsets, want...)
 	}

@@ -16,7 +16,7 @@ func (e *Expirer) WithoutExpiredOffsets(ctx context.Context, imported *table.Tab
 	if len(queues) == 0 {
 		return imported, nil
 	}
-	lives, err := e.Storage.LiteQueues(ctx)
+	lives, err := e.Storage.AllLiteQueues(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func (e *Expirer) WithoutExpiredOffsets(ctx context.Context, imported *table.Tab
 	for _, queue := range queues {
 		ends[queue] = lives[queue].GetMaxQueueOffset()
 	}
-	for from := imported.LiteExpiryCount(); from < e.AppliedExpiries(); {
+	for from := imported.AppliedLiteExpiries(); from < e.AppliedExpiries(); {
 		expired, next, removed, err := e.readExpiryRecords(ctx, from, e.AppliedExpiries())
 		if err != nil {
 			return nil, err

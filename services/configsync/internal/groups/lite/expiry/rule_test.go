@@ -67,7 +67,7 @@ func (w *walk) edit(change func(*table.Edit)) {
 
 // follow is what comes before the coordinator sees the queue.
 func (w *walk) follow() {
-	if w.offsets.LiteExpiryCount() < w.expiries {
+	if w.offsets.AppliedLiteExpiries() < w.expiries {
 		w.edit(func(e *table.Edit) { e.ExpireLite([]string{walkQueue}, w.expiries) })
 	}
 }
@@ -184,7 +184,7 @@ func TestASlaveKeepsNoOffsetThatItHadAheadOverAnExpiry(t *testing.T) {
 	if errors.Is(err, table.ErrOtherContent) {
 		got, _, err = table.ApplyMasterDelta(got, w.offsets.FullDelta(), table.ApplyOptions{})
 	}
-	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.LiteExpiryCount() != 1 {
-		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.LiteExpiryCount(), kept, err)
+	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.AppliedLiteExpiries() != 1 {
+		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.AppliedLiteExpiries(), kept, err)
 	}
 }

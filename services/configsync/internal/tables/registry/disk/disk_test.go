@@ -53,7 +53,7 @@ func TestEveryCrashPoint(t *testing.T) {
 					testkit.Must(t, n.AppendToJournal(n.table, under, false))
 					n.table = under
 				}
-				testkit.Must(t, n.BeginSave(n.table))
+				testkit.Must(t, n.RotateJournalFor(n.table))
 				testkit.Must(t, n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
 				saved := n.table
 				under = n.next(t) // a change while the file is written
@@ -100,7 +100,7 @@ func TestEveryFault(t *testing.T) {
 			err := n.AppendToJournal(n.table, next, false)
 			if err == nil {
 				n.table = next
-				err = errors.Join(n.BeginSave(n.table), n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
+				err = errors.Join(n.RotateJournalFor(n.table), n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
 			}
 			if err == nil {
 				err = n.FinishSave(n.table)
@@ -428,7 +428,7 @@ func TestFullDisk(t *testing.T) {
 		errors.Is(err, journal.ErrFault) {
 		t.Errorf("record: %v", err)
 	}
-	err := n.BeginSave(n.table)
+	err := n.RotateJournalFor(n.table)
 	if err == nil {
 		err = n.WriteTemp(make([]byte, 100_000))
 	}

@@ -1,7 +1,7 @@
 // Package disk keeps one table on the disk: RocketMQ's JSON file, its backup, and the journal of what has changed
 // since. FORMAT.md has the bytes of the journal's records.
 //
-//	record ──▶ journal segment n    NeedsSave ─▶ BeginSave: segment n+1, whose base is t
+//	record ──▶ journal segment n    NeedsSave ─▶ RotateJournalFor: segment n+1, whose base is t
 //	                                             WriteTemp: t as JSON, synced (changes are recorded meanwhile)
 //	                                             FinishSave: file ─▶ backup, temporary ─▶ file, synced, old segments go
 //

@@ -62,7 +62,7 @@ func (d *TableFiles) AppendToJournal(start, next *table.Table, all bool) error {
 		delta = next.FullDelta()
 	}
 	if !d.journal.HasOpenSegment() {
-		if err := d.BeginSave(start); err != nil {
+		if err := d.RotateJournalFor(start); err != nil {
 			return err
 		}
 	}
@@ -75,9 +75,9 @@ func (d *TableFiles) NeedsSave(t *table.Table) bool {
 		d.tableInFile.ContentHash() != t.ContentHash()
 }
 
-// BeginSave starts the journal segment that follows a JSON file with t. Changes may be recorded until and after
+// RotateJournalFor starts the journal segment that follows a JSON file with t. Changes may be recorded until and after
 // FinishSave.
-func (d *TableFiles) BeginSave(t *table.Table) error {
+func (d *TableFiles) RotateJournalFor(t *table.Table) error {
 	if d.segmentBaseTable == t {
 		return nil
 	}

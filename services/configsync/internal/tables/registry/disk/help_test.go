@@ -79,7 +79,7 @@ func (n *node) change(t testing.TB) {
 
 func (n *node) save(t testing.TB) {
 	t.Helper()
-	testkit.Must(t, n.BeginSave(n.table))
+	testkit.Must(t, n.RotateJournalFor(n.table))
 	testkit.Must(t, n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
 	testkit.Must(t, n.FinishSave(n.table))
 }
@@ -99,7 +99,7 @@ func TestFormatExample(t *testing.T) {
 	testkit.Must(t, b.Add(table.Entry{Key: "T@G", Revision: 2, Value: entry.NewOffsets(
 		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, ResetEpoch: 2, Offset: entry.NoOffset})}))
 	testkit.Must(t, b.Add(table.Entry{Key: "U@G", Revision: 3, Value: entry.NewOffsets(entry.QueueOffset{Offset: 5})}))
-	own := b.Table(entry.Version{State: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
+	own := b.Table(entry.Version{Epoch: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
 	if got := appendSegmentBase(nil, own); !slices.Equal(got, want) {
 		t.Errorf("the base is\n%s", hex.Dump(got))
 	}

@@ -196,12 +196,12 @@ func (l *LoadResult) replayJournal(segments []journal.Segment) {
 	l.WrittenExternally = true
 	var known int64
 	for _, s := range segments {
-		known = max(known, inspectSegment(l.Table.Kind(), s).Version.State)
+		known = max(known, inspectSegment(l.Table.Kind(), s).Version.Epoch)
 		if s.Damaged {
 			l.BrokenErr = ErrBroken.With("journal", s.Number).With("kind", l.Table.Kind()).WithMsg("the journal after the file cannot be read")
 		}
 	}
-	l.HasForeignEpoch = l.Table.Version().State > known
+	l.HasForeignEpoch = l.Table.Version().Epoch > known
 }
 
 func (l *LoadResult) parseSegmentBase(s journal.Segment) (segmentBase, error) {

@@ -27,7 +27,7 @@ func build(t testing.TB, kind entry.Kind, entries ...table.Entry) *table.Table {
 	for _, e := range entries {
 		testkit.Must(t, b.Add(e))
 	}
-	return b.Table(entry.Version{State: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
+	return b.Table(entry.Version{Epoch: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
 }
 
 func together(kind entry.Kind, chunks ...[]byte) (*table.Delta, error) {
@@ -59,7 +59,7 @@ func examples(t testing.TB) []*table.Delta {
 	offsets := build(t, entry.ConsumerOffsets, table.Entry{Key: "T@G", Revision: 2, Value: entry.NewOffsets(
 		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, ResetEpoch: 2, Offset: entry.NoOffset})})
 	delta := &table.Delta{
-		Kind: entry.Topics, From: entry.Version{State: 1, Counter: 2, Timestamp: 900}, To: entry.Version{State: 1, Counter: 3, Timestamp: 1000},
+		Kind: entry.Topics, From: entry.Version{Epoch: 1, Counter: 2, Timestamp: 900}, To: entry.Version{Epoch: 1, Counter: 3, Timestamp: 1000},
 		TableHash: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}},
 		Entries:                []table.Entry{{Key: "T", Revision: 3, Value: topic}},
 		UnknownFieldsUnchanged: true,

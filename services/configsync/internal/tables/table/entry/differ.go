@@ -35,7 +35,7 @@ func differences[T any](props []jsonProperty[T], l, r *T, lu, ru []RawJSONField)
 		add(props[i].name, propertyJSON(&props[i], l), propertyJSON(&props[i], r))
 	}
 	for _, f := range lu {
-		add(f.Name, f.Raw, GetField(ru, f.Name))
+		add(f.Name, f.Raw, GetRawField(ru, f.Name))
 	}
 	for _, f := range ru {
 		if !slices.ContainsFunc(lu, func(o RawJSONField) bool { return o.Name == f.Name }) {

@@ -190,7 +190,7 @@ func TestUnknownShapes(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
-	if c, err := ReadTopicJSON(fastjson.NewReader([]byte(`{"perm":null,"x":1,"x":2}`)), "T"); err != nil || c.Perm != 6 || GetField(c.UnknownFields, "x") != "2" {
+	if c, err := ReadTopicJSON(fastjson.NewReader([]byte(`{"perm":null,"x":1,"x":2}`)), "T"); err != nil || c.Perm != 6 || GetRawField(c.UnknownFields, "x") != "2" {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for _, text := range []string{`{-1:0}`, `{x:0}`, `{0:-2}`, `{0:1,0:2}`, `{"a":1}`, `{3000000000:1}`, `{0:1.5}`, `[]`} {

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 )
 
-// SetField returns fields, which are in the order of their names, with f in its place.
-func SetField(fields []RawJSONField, f RawJSONField) []RawJSONField {
+// SetRawField returns fields, which are in the order of their names, with f in its place.
+func SetRawField(fields []RawJSONField, f RawJSONField) []RawJSONField {
 	i, found := slices.BinarySearchFunc(fields, f.Name, func(a RawJSONField, name string) int { return strings.Compare(a.Name, name) })
 	if found {
 		fields[i] = f
@@ -21,8 +21,8 @@ func SetField(fields []RawJSONField, f RawJSONField) []RawJSONField {
 	return slices.Insert(fields, i, f)
 }
 
-// GetField returns the value of a field, or nothing.
-func GetField(fields []RawJSONField, name string) string {
+// GetRawField returns the value of a field, or nothing.
+func GetRawField(fields []RawJSONField, name string) string {
 	for _, f := range fields {
 		if f.Name == name {
 			return f.Raw

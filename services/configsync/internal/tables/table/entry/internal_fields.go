@@ -35,8 +35,8 @@ func (t *TopicConfig) GraceQueuesAndEnd() (queues int32, end int64) {
 	if len(t.UnknownFields) == 0 {
 		return 0, 0
 	}
-	n, badQueues := strconv.ParseInt(GetField(t.UnknownFields, rocketmq.FieldGraceQueues), 10, 32)
-	end, badEnd := strconv.ParseInt(GetField(t.UnknownFields, rocketmq.FieldGraceEnd), 10, 64)
+	n, badQueues := strconv.ParseInt(GetRawField(t.UnknownFields, rocketmq.FieldGraceQueues), 10, 32)
+	end, badEnd := strconv.ParseInt(GetRawField(t.UnknownFields, rocketmq.FieldGraceEnd), 10, 64)
 	if badQueues != nil || badEnd != nil {
 		return 0, 0
 	}
@@ -63,11 +63,11 @@ func (t *TopicConfig) InheritInternalFields(old *TopicConfig, now, grace int64) 
 	}
 	since := strconv.FormatInt(now, 10)
 	if old.hasDedupWindow() {
-		since = GetField(old.UnknownFields, rocketmq.FieldDedupSince)
+		since = GetRawField(old.UnknownFields, rocketmq.FieldDedupSince)
 	}
 	next := t.withDedupSince(since).Clone()
-	if raw := GetField(old.UnknownFields, rocketmq.FieldElsewhere); raw != "" {
-		next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldElsewhere, raw})
+	if raw := GetRawField(old.UnknownFields, rocketmq.FieldElsewhere); raw != "" {
+		next.UnknownFields = SetRawField(next.UnknownFields, RawJSONField{rocketmq.FieldElsewhere, raw})
 	}
 	queues, end := old.GraceQueuesAndEnd()
 	if end <= now {
@@ -77,9 +77,9 @@ func (t *TopicConfig) InheritInternalFields(old *TopicConfig, now, grace int64) 
 		queues, end = max(queues, old.writableQueueCount()), now+grace
 	}
 	if queues > t.writableQueueCount() && end > now {
-		next.UnknownFields = SetField(next.UnknownFields,
+		next.UnknownFields = SetRawField(next.UnknownFields,
 			RawJSONField{rocketmq.FieldGraceQueues, strconv.Itoa(int(queues))})
-		next.UnknownFields = SetField(next.UnknownFields,
+		next.UnknownFields = SetRawField(next.UnknownFields,
 			RawJSONField{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
 	}
 	return next
@@ -96,7 +96,7 @@ func (t *TopicConfig) withDedupSince(since string) *TopicConfig {
 		return t
 	}
 	t = t.Clone()
-	t.UnknownFields = SetField(t.UnknownFields, RawJSONField{rocketmq.FieldDedupSince, since})
+	t.UnknownFields = SetRawField(t.UnknownFields, RawJSONField{rocketmq.FieldDedupSince, since})
 	return t
 }
 
@@ -112,7 +112,7 @@ type RemoteQueueData struct {
 
 // RemoteQueues returns the topic's queues in other broker groups, sorted by the groups' names.
 func (t *TopicConfig) RemoteQueues() (all []RemoteQueueData) {
-	if raw := GetField(t.UnknownFields, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
+	if raw := GetRawField(t.UnknownFields, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
 		return nil
 	}
 	return all
@@ -136,6 +136,6 @@ func (t *TopicConfig) WithRemoteQueues(updates []RemoteQueueData, displaced map[
 		return nil, err
 	}
 	next := t.Clone()
-	next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldElsewhere, string(raw)})
+	next.UnknownFields = SetRawField(next.UnknownFields, RawJSONField{rocketmq.FieldElsewhere, string(raw)})
 	return next, validateUnknownFields(next.UnknownFields, topicProperties)
 }

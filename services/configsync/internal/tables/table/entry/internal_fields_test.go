@@ -57,7 +57,7 @@ func TestATopicNotesSinceWhenItHasAWindow(t *testing.T) {
 	for i, step := range []struct{ window, since string }{{"2m", "0"}, {"2m", "0"}, {"1h", "0"}, {"0", ""}, {"1m", "4"}} {
 		next := &TopicConfig{Attributes: map[string]string{rocketmq.AttributeDedupWindow: step.window}}
 		topic = next.InheritInternalFields(topic, int64(i), 0)
-		since := GetField(topic.UnknownFields, rocketmq.FieldDedupSince)
+		since := GetRawField(topic.UnknownFields, rocketmq.FieldDedupSince)
 		if since != step.since || !topic.WithoutInternalFields().Equal(next) {
 			t.Errorf("step %d: %+v", i, topic)
 		}

@@ -49,14 +49,14 @@ func (k Kind) IsOffsetTable() bool { return k == ConsumerOffsets || k == DelayOf
 
 // Version is RocketMQ's DataVersion.
 type Version struct {
-	State     int64 // stateVersion: the epoch of the master that made it
+	Epoch     int64 // stateVersion: the epoch of the master that made it
 	Timestamp int64 // ms since 1970
 	Counter   int64 // one more with each change
 }
 
 // Compare orders by state, counter, timestamp, as DataVersion#compare does.
 func (v Version) Compare(o Version) int {
-	return cmp.Or(cmp.Compare(v.State, o.State), cmp.Compare(v.Counter, o.Counter), cmp.Compare(v.Timestamp, o.Timestamp))
+	return cmp.Or(cmp.Compare(v.Epoch, o.Epoch), cmp.Compare(v.Counter, o.Counter), cmp.Compare(v.Timestamp, o.Timestamp))
 }
 
 // Equal reports whether two versions are the same.
@@ -67,8 +67,8 @@ func (v Version) IsZero() bool { return v == Version{} }
 
 // Next is DataVersion#nextVersion; the state never goes back.
 func (v Version) Next(state, nowMS int64) Version {
-	return Version{State: max(state, v.State), Timestamp: nowMS, Counter: v.Counter + 1}
+	return Version{Epoch: max(state, v.Epoch), Timestamp: nowMS, Counter: v.Counter + 1}
 }
 
 // String returns state/counter@timestamp.
-func (v Version) String() string { return fmt.Sprintf("%d/%d@%d", v.State, v.Counter, v.Timestamp) }
+func (v Version) String() string { return fmt.Sprintf("%d/%d@%d", v.Epoch, v.Counter, v.Timestamp) }

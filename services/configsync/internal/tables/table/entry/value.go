@@ -68,7 +68,7 @@ func readConfig[T any](
 		name := string(key)
 		raw, err := r.Raw()
 		if err == nil {
-			*unknown = SetField(*unknown, RawJSONField{Name: name, Raw: raw})
+			*unknown = SetRawField(*unknown, RawJSONField{Name: name, Raw: raw})
 		}
 		return err
 	})

@@ -100,7 +100,7 @@ func (d *decoder) readUnknownField(name string) error {
 	if d.unknownFieldsSize > table.MaxEntryBytes {
 		return d.reader.Shape("more than %d bytes of fields that are not known", table.MaxEntryBytes)
 	}
-	d.unknownFields = entry.SetField(d.unknownFields, entry.RawJSONField{Name: name, Raw: raw})
+	d.unknownFields = entry.SetRawField(d.unknownFields, entry.RawJSONField{Name: name, Raw: raw})
 	return nil
 }
 
@@ -121,7 +121,7 @@ func (d *decoder) findVersion(data []byte) error {
 		err := r.Object(func(key []byte) error {
 			into := map[string]*int64{
 				"counter": &d.version.Counter, "timestamp": &d.version.Timestamp, "timestatmp": &d.version.Timestamp,
-				"stateVersion": &d.version.State,
+				"stateVersion": &d.version.Epoch,
 			}[string(key)]
 			if into == nil {
 				return r.Skip()

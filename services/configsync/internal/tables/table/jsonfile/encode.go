@@ -30,12 +30,12 @@ func appendTable(b []byte, t *table.Table, pretty bool, form table.VersionForm) 
 	w := fastjson.NewWriter(b, pretty)
 	w.Begin()
 	fields := append([]entry.RawJSONField{}, t.UnknownFields()...)
-	fields = entry.SetField(fields, entry.RawJSONField{Name: entriesFieldName(t.Kind())})
+	fields = entry.SetRawField(fields, entry.RawJSONField{Name: entriesFieldName(t.Kind())})
 	if t.GroupTopicMap() != "" {
-		fields = entry.SetField(fields, entry.RawJSONField{Name: table.GroupTopicMapField, Raw: t.GroupTopicMap()})
+		fields = entry.SetRawField(fields, entry.RawJSONField{Name: table.GroupTopicMapField, Raw: t.GroupTopicMap()})
 	}
 	if form != table.FormNoVersion {
-		fields = entry.SetField(fields, entry.RawJSONField{Name: versionField})
+		fields = entry.SetRawField(fields, entry.RawJSONField{Name: versionField})
 	}
 	for _, f := range fields {
 		w.Key(f.Name)
@@ -58,7 +58,7 @@ func writeVersion(w *fastjson.Writer, v entry.Version, form table.VersionForm) {
 	w.Int(v.Counter)
 	if form == table.FormFull {
 		w.Key("stateVersion")
-		w.Int(v.State)
+		w.Int(v.Epoch)
 	}
 	w.Key("timestamp")
 	w.Int(v.Timestamp)

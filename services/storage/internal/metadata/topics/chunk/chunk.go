@@ -43,7 +43,7 @@ type Version tablechunk.Version
 
 // Before reports whether v is older than o.
 func (v Version) Before(o Version) bool {
-	return slices.Compare([]int64{v.State, v.Counter, v.Timestamp}, []int64{o.State, o.Counter, o.Timestamp}) < 0
+	return slices.Compare([]int64{v.Epoch, v.Counter, v.Timestamp}, []int64{o.Epoch, o.Counter, o.Timestamp}) < 0
 }
 
 // Delta has the changes between two versions of the table. With IsFullTable, it has the entire table, and no From.

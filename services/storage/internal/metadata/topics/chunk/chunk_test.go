@@ -66,8 +66,8 @@ func TestGolden(t *testing.T) {
 		deltas = append(deltas, d)
 	}
 	want := &chunk.Delta{
-		From: chunk.Version{State: 1, Counter: 2, Timestamp: deltas[0].From.Timestamp}, TableHash: 0x0123456789abcdef,
-		To:            chunk.Version{State: 1, Counter: 3, Timestamp: deltas[0].To.Timestamp},
+		From: chunk.Version{Epoch: 1, Counter: 2, Timestamp: deltas[0].From.Timestamp}, TableHash: 0x0123456789abcdef,
+		To:            chunk.Version{Epoch: 1, Counter: 3, Timestamp: deltas[0].To.Timestamp},
 		DeletedTopics: []string{"gone"},
 		ChangedTopics: []chunk.Topic{{Name: "T", ReadQueues: 16, WriteQueues: 16, Perm: 6}},
 	}
@@ -77,7 +77,7 @@ func TestGolden(t *testing.T) {
 }
 
 func some() *chunk.Delta {
-	d := &chunk.Delta{To: chunk.Version{State: 2, Counter: 9, Timestamp: 1000}, From: chunk.Version{State: 2, Counter: 7}, TableHash: 77}
+	d := &chunk.Delta{To: chunk.Version{Epoch: 2, Counter: 9, Timestamp: 1000}, From: chunk.Version{Epoch: 2, Counter: 7}, TableHash: 77}
 	for i := range 7 {
 		d.ChangedTopics = append(d.ChangedTopics, chunk.Topic{Name: fmt.Sprint("topic", i), ReadQueues: int32(i), WriteQueues: 2 * int32(i), Perm: int32(i)})
 		d.DeletedTopics = append(d.DeletedTopics, fmt.Sprint("gone", i))

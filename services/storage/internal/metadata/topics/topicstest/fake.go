@@ -52,7 +52,7 @@ type change struct {
 func New() *Fake {
 	return &Fake{
 		table: map[string]chunk.Topic{}, streamsEnded: make(chan struct{}), createCallCounts: map[string]int{},
-		version: chunk.Version{State: 1, Counter: 1},
+		version: chunk.Version{Epoch: 1, Counter: 1},
 	}
 }
 
@@ -110,7 +110,7 @@ func (f *Fake) LoseTable() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clear(f.table)
-	f.version = chunk.Version{State: f.version.State + 1}
+	f.version = chunk.Version{Epoch: f.version.Epoch + 1}
 	f.history = nil
 	f.changed.Fire()
 }
@@ -197,7 +197,7 @@ func (f *Fake) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicReq
 }
 
 func versionToProto(v chunk.Version) *configsyncv1.DataVersion {
-	return &configsyncv1.DataVersion{StateVersion: v.State, Counter: v.Counter, Timestamp: v.Timestamp}
+	return &configsyncv1.DataVersion{StateVersion: v.Epoch, Counter: v.Counter, Timestamp: v.Timestamp}
 }
 
 // TransferHeader is the header of a transfer of d.
@@ -223,7 +223,7 @@ func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 	var have *chunk.Version
 	if h := req.GetHave(); h != nil {
 		v := h.GetDataVersion()
-		have = &chunk.Version{State: v.GetStateVersion(), Counter: v.GetCounter(), Timestamp: v.GetTimestamp()}
+		have = &chunk.Version{Epoch: v.GetStateVersion(), Counter: v.GetCounter(), Timestamp: v.GetTimestamp()}
 	}
 	for first := true; ; first = false {
 		d, changed := f.deltaSince(have)
