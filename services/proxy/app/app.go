@@ -99,7 +99,7 @@ var ErrCutOff = peers.ErrCutOff
 
 func (n *Node) recordIfLast(cluster *route.Cluster) {
 	if n != nil {
-		n.SetLast(cluster.IsLastServingNode(n.BrokerName))
+		n.SetLast(cluster.IsServedByMinority(n.BrokerName))
 	}
 }
 

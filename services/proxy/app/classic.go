@@ -148,7 +148,7 @@ func newClassicFront(
 		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueueCount: c.DefaultTopicQueueNums,
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Tracer: tracer(c, env, "classic"),
-		SendTimeout: c.Classic.SendMsgTimeout, MaxPullBytes: int32(c.Classic.MaxPullBytes),
+		ClientSendTimeout: c.Classic.SendMsgTimeout, MaxPullBytes: int32(c.Classic.MaxPullBytes),
 	}
 	for _, entry := range c.Classic.Advertise {
 		broker, addr := splitEntry(entry)
@@ -170,7 +170,7 @@ func newClassicFront(
 		front.ports = append(front.ports, classicPort{ln, classic.Port{BrokerName: broker}})
 	}
 	front.vip = newVIPPorts(c, env, main, front.ports)
-	o.OpenVIPPorts = front.vip.open
+	o.OnVIPRouteQuery = front.vip.open
 	var err error
 	if front.Server, err = classic.New(o, shared); err != nil {
 		return nil, err

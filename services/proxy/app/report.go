@@ -33,7 +33,7 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 	a.Host, a.Listen, a.Version, a.StartedAt = host, main.Addr().String(), env.Version, time.Now()
 	a.RecentlyHitLimits, a.RouteMode = shared.Limits.Report, routeKinds[c.Classic.Routes]
 	if node != nil {
-		a.InProcessStorage = &clusterv1.Node{
+		a.InProcessStorageNode = &clusterv1.Node{
 			BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers,
 		}
 	}

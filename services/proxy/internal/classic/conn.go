@@ -257,7 +257,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 	r.commitsForTool = r.isToolCommit()
 	if k.runsOnReader && !r.commitsForTool || k.Handler == nil || r.earlyRefusal != nil {
 		if c.serveRequest(k, r, cost) {
-			go c.writeSoon(r.earlyRefusal != nil)
+			go c.maybeYieldAndWrite(r.earlyRefusal != nil)
 		}
 		return nil
 	}

@@ -240,9 +240,9 @@ func (c *cursor) checkPosition(ctx context.Context) error {
 // submitPositionReport has the coordinator judge a position report, and gives its answer to the position.
 func (c *cursor) submitPositionReport(ctx context.Context, report position.Report, checkID position.CheckID) error {
 	if s := c.conn.server; len(s.brokers) > 1 && !isRetryTopic(c.topic) && report.BroadcasterID == "" {
-		s.logFailure("MarkHistory", c.conn, s.core.RecordBacklogForNewGroup(ctx, c.broker.Broker, c.topic, c.group))
+		s.logFailure("MarkHistory", c.conn, s.core.MarkOldMessagesForNewGroup(ctx, c.broker.Broker, c.topic, c.group))
 	}
-	report.UnackedRetryLogEnd, report.Conn = c.conn.unackedRetryLogEnd(c.broker, c.group), c.connectionForReport(report)
+	report.UnackedRetryLogEnd, report.Conn = c.conn.unackedRetryLogEnd(c.broker, c.group), c.connStateForReport(report)
 	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, report.Proto())
 	if err != nil {
 		return err

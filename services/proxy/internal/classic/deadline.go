@@ -93,7 +93,7 @@ func (s *Server) sendContext(r *Request) context.Context {
 		contexts = &r.conn.oneWaySendContexts
 	}
 	var deadline time.Time
-	deadline, r.firstTryAt = s.sendDeadlines.deadline(r, now)
+	deadline, r.clientFirstTryAt = s.sendDeadlines.deadline(r, now)
 	return contexts.withTimeout(now, deadline.Sub(now))
 }
 

@@ -164,7 +164,7 @@ func (gs *groupRegistry) setMember(p *membership, m *member, request int32, now 
 		return before != nil
 	}
 	gs.recordActivity(p, now)
-	p.heartbeatSummary = gs.summarizeHeartbeats(p, m, request)
+	p.heartbeatSummary = gs.nextHeartbeatSummary(p, m, request)
 	return before == nil || !proto.Equal(before.Puller, m.Puller) ||
 		len(before.subscriptions) != len(m.subscriptions) ||
 		earlier.GetVersion() != p.heartbeatSummary.GetVersion() ||

@@ -81,7 +81,7 @@ type isolationState struct {
 }
 
 func (s *Server) isolationNow() isolationState {
-	return isolationState{time.Now(), s.core.RecentlyIsolated(), s.opts.IsIsolatedFromPeers()}
+	return isolationState{time.Now(), s.core.IsNewlyIsolated(), s.opts.IsIsolatedFromPeers()}
 }
 
 // goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in
@@ -168,14 +168,14 @@ type javaRouteHistory struct {
 func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 	c.mu.Lock()
 	r := &c.routeState
-	r.javaQueries.predatesIsolation = r.javaQueries.predatesIsolation || !now.recentlyIsolated
-	r.javaQueries.isConsumer = r.javaQueries.isConsumer || isRetryTopic(topic)
-	r.javaQueries.proxyReachedNoPeer = now.reachesNoProxy
-	if r.javaQueries.firstTopic == "" {
-		r.javaQueries.firstTopic, r.javaQueries.firstAskedAt = topic, now.checkedAt
+	r.javaRouteQueries.predatesIsolation = r.javaRouteQueries.predatesIsolation || !now.recentlyIsolated
+	r.javaRouteQueries.isConsumer = r.javaRouteQueries.isConsumer || isRetryTopic(topic)
+	r.javaRouteQueries.proxyReachedNoPeer = now.reachesNoProxy
+	if r.javaRouteQueries.firstTopic == "" {
+		r.javaRouteQueries.firstTopic, r.javaRouteQueries.firstAskedAt = topic, now.checkedAt
 	}
-	r.javaQueries.hasSecondTopic = r.javaQueries.hasSecondTopic || topic != r.javaQueries.firstTopic
-	repeats := topic == r.javaQueries.firstTopic && now.checkedAt.Sub(r.javaQueries.firstAskedAt) >= routeRoundGap
+	r.javaRouteQueries.hasSecondTopic = r.javaRouteQueries.hasSecondTopic || topic != r.javaRouteQueries.firstTopic
+	repeats := topic == r.javaRouteQueries.firstTopic && now.checkedAt.Sub(r.javaRouteQueries.firstAskedAt) >= routeRoundGap
 	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaNeedsOtherProxy() || repeats && r.javaOnlyFetchedRoutes(now)
 	c.mu.Unlock()
 	if mustMove && !hasBetter {
@@ -195,16 +195,16 @@ func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
 func (r *clientRoutes) javaHasBetterRoute(now isolationState) bool {
 	routedHere := r.routeUsedHere || now.checkedAt.Sub(r.routedAtByProxy[""]) < routeLifetime
-	return now.recentlyIsolated && r.javaQueries.predatesIsolation && !r.javaQueries.isConsumer && !routedHere
+	return now.recentlyIsolated && r.javaRouteQueries.predatesIsolation && !r.javaRouteQueries.isConsumer && !routedHere
 }
 
 // javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
 func (r *clientRoutes) javaNeedsOtherProxy() bool {
-	return r.javaQueries.proxyReachedNoPeer && (r.hasSentMessages || r.hasPulled)
+	return r.javaRouteQueries.proxyReachedNoPeer && (r.hasSentMessages || r.hasPulled)
 }
 
 // javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
 func (r *clientRoutes) javaOnlyFetchedRoutes(now isolationState) bool {
-	return now.reachesNoProxy && r.javaQueries.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
+	return now.reachesNoProxy && r.javaRouteQueries.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
 		now.checkedAt.Sub(r.routedAtByProxy[""]) < routeLifetime
 }

@@ -47,7 +47,7 @@ type sendBacklog struct {
 	minTransitMs      int64
 	framesSincePacing int // counts the frames since the reader last passed the pacer
 	lastAdmission     admissionDecision
-	waitQueue         *readerWaitQueue // is where the reader has last waited, or nil.
+	lastWaitQueue     *readerWaitQueue // is where the reader has last waited, or nil.
 }
 
 func newSendBacklog() sendBacklog { return sendBacklog{minTransitMs: math.MaxInt64} }
@@ -90,10 +90,10 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	}
 	// The wait queue replaces the pacer. Both waits together would leave a send too little time.
 	b.lastAdmission.framesLeft = max(b.lastAdmission.framesLeft-1, 0)
-	if b.lastAdmission.framesLeft > 0 || b.waitQueue != nil && b.waitQueue.length.Load() > 0 {
+	if b.lastAdmission.framesLeft > 0 || b.lastWaitQueue != nil && b.lastWaitQueue.length.Load() > 0 {
 		return nil
 	}
-	b.waitQueue = nil
+	b.lastWaitQueue = nil
 	b.framesSincePacing++
 	due := waits || b.framesSincePacing >= framesPerPass
 	if b.readDelay >= c.server.maxSendDelay() { // Refusals are cheap, so more frames fit into a pass.
@@ -110,7 +110,7 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 }
 
 // maxSendDelay is how long a send may be held back. The rest of its time is for storing it.
-func (s *Server) maxSendDelay() time.Duration { return s.opts.SendTimeout * 3 / 5 }
+func (s *Server) maxSendDelay() time.Duration { return s.opts.ClientSendTimeout * 3 / 5 }
 
 // admitSend admits or refuses a send whose body, of that size, is still unread. It may wait for the byte budget of
 // large bodies. A send whose client would not learn of a refusal is only slowed.
@@ -120,7 +120,7 @@ func (c *conn) admitSend(r *Request, size int) error {
 	now := time.Now()
 	left := s.maxSendDelay() - c.sendBacklog.estimateSendDelay(born, now)
 	if r.mayBeOneWay() {
-		left, c.sendBacklog.waitQueue = stallTimeout/2, nil
+		left, c.sendBacklog.lastWaitQueue = stallTimeout/2, nil
 	} else if b := s.overloadedBroker(r); left > 0 && b != nil {
 		admitted := c.awaitAdmission(b, left)
 		now, left = time.Now(), s.maxSendDelay()-c.sendBacklog.readDelay

@@ -14,7 +14,7 @@ import (
 )
 
 func overloadServer() *Server {
-	o := Options{MaxMemory: 192 << 20, SendTimeout: 3 * time.Second}
+	o := Options{MaxMemory: 192 << 20, ClientSendTimeout: 3 * time.Second}
 	s := &Server{opts: o, core: &core.Core{}}
 	for _, name := range []string{"a", "b"} {
 		s.brokers = append(s.brokers, &Broker{server: s, Broker: &route.Broker{Name: name}})
@@ -149,7 +149,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 
 func TestSendsThatPileUpLeaveMemoryToPulls(t *testing.T) {
 	const fitting = 4 * minInFlightLimit
-	b := &Broker{server: &Server{opts: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
+	b := &Broker{server: &Server{opts: Options{ClientSendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
 	b.inFlightSends.lastStoredAt.Store(time.Now().UnixNano())
 	for length, want := range map[int64]bool{fitting / 2: false, fitting/2 + 1: true} {
 		if b.inFlightSends.count.Store(length); b.hasTooManySends() != want {

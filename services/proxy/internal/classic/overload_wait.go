@@ -54,7 +54,7 @@ func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
 		admitted := b.awaitRoomForSends(min(left, c.server.admissionTimeout())) || b.isStalled()
 		*outcome = admissionDecision{framesLeft: framesPerAdmission, refused: !admitted}
 		c.sendBacklog.readDelay += time.Since(began)
-		c.sendBacklog.waitQueue = &b.inFlightSends.waitingReaders
+		c.sendBacklog.lastWaitQueue = &b.inFlightSends.waitingReaders
 	}
 	return !outcome.refused
 }

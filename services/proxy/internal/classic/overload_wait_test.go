@@ -46,7 +46,7 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 		}
 		c.sendBacklog.subtractIdleTime(2 * idleThreshold)
 		time.AfterFunc(wait, func() { b.recordSendEnd(time.Now(), true) })
-		for _, want := range []time.Duration{b.server.opts.SendTimeout * 2 / 5, 0, 0} {
+		for _, want := range []time.Duration{b.server.opts.ClientSendTimeout * 2 / 5, 0, 0} {
 			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {
 				t.Fatalf("%v after %v, want a refusal after %v", err, took, want)
 			}

@@ -154,15 +154,15 @@ func (c *conn) parkOrHandOff(p *pull, cost int) {
 
 // runPullOnWorker gives the work on a pull to a worker, and counts the worker's stack.
 func (s *Server) runPullOnWorker(work func()) {
-	s.resumedPullBytes.Add(requestCost)
+	s.workerPullBytes.Add(requestCost)
 	s.workers.run(func() {
 		work()
-		s.resumedPullBytes.Add(-requestCost)
+		s.workerPullBytes.Add(-requestCost)
 	})
 }
 
 // isResumeThrottled reports whether resumed pulls hold so much memory that further pulls must be resumed slowly.
-func (s *Server) isResumeThrottled() bool { return s.resumedPullBytes.Load() > s.opts.MaxMemory/4 }
+func (s *Server) isResumeThrottled() bool { return s.workerPullBytes.Load() > s.opts.MaxMemory/4 }
 
 // wakePulls makes the parked pulls of the connection try to read again.
 func (c *conn) wakePulls() {
@@ -185,7 +185,7 @@ type wokenPullQueue struct {
 func (w *wokenPullQueue) setUp(s *Server) {
 	w.Round = resumedAtOnce
 	w.Resume = func(pulls []*pull, last bool) int {
-		if last || !w.resumeOnWorker(s, pulls) {
+		if last || !w.tryResumeOnWorker(s, pulls) {
 			resumeWokenPulls(pulls)
 		}
 		return len(pulls)
@@ -199,8 +199,8 @@ func (w *wokenPullQueue) setUp(s *Server) {
 	}
 }
 
-// resumeOnWorker gives a large round to a worker, as long as rounds take less than half of the processors.
-func (w *wokenPullQueue) resumeOnWorker(s *Server, pulls []*pull) bool {
+// tryResumeOnWorker gives a large round to a worker, as long as rounds take less than half of the processors.
+func (w *wokenPullQueue) tryResumeOnWorker(s *Server, pulls []*pull) bool {
 	if len(pulls) < resumedAtOnce || int(w.busyWorkers.Load())+1 >= runtime.GOMAXPROCS(0)/2 {
 		return false
 	}

@@ -47,10 +47,10 @@ func (c *conn) connectionID() position.ConnectionID {
 	return position.ConnectionID{Proxy: c.server.groups.proxyID, Connection: uint64(c.id)}
 }
 
-// connectionForReport returns the Conn of a position report. It is zero for a commit after a lookup, as an application
+// connStateForReport returns the Conn of a position report. It is zero for a commit after a lookup, as an application
 // may commit an offset that it has looked up without ever pulling there. A plain pull consumer may do that with any
 // offset.
-func (c *cursor) connectionForReport(report position.Report) (v position.Connection) {
+func (c *cursor) connStateForReport(report position.Report) (v position.Connection) {
 	if c.pendingPulls.Load() == 0 && c.conn.server.groups.membersOnConn(c.conn)[c.group].isPlainPullConsumer(c.topic) {
 		return v
 	}

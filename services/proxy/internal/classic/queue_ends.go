@@ -160,7 +160,7 @@ func (f *queueWatcher) setMuted(q queue, muted bool) {
 // NextMuting implements node.QueueWatcher.
 func (f *queueWatcher) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
 	for {
-		if req := f.takeMuteRequest(); req != nil {
+		if req := f.takeOneMuteRequest(); req != nil {
 			return req, nil
 		}
 		select {
@@ -171,7 +171,7 @@ func (f *queueWatcher) NextMuting(ctx context.Context) (*storagev1.FollowQueuesR
 	}
 }
 
-func (f *queueWatcher) takeMuteRequest() *storagev1.FollowQueuesRequest {
+func (f *queueWatcher) takeOneMuteRequest() *storagev1.FollowQueuesRequest {
 	f.ends.mu.Lock()
 	defer f.ends.mu.Unlock()
 	for q, muted := range f.pendingMutes {

@@ -15,14 +15,14 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 			f.Changed([]*storagev1.Queue{{Topic: "T", MaxQueueOffset: n}}, false)
 		}
 	}
-	if grow(); !f.takeMuteRequest().GetMuted() {
+	if grow(); !f.takeOneMuteRequest().GetMuted() {
 		t.Error("a queue without pulls is not muted")
 	}
 	p := &pull{groupQueue: groupQueue{queue: q}, parkState: parkState{cursor: &cursor{queueEnd: e.getOrCreate(q)}}}
 	e.addWaitingPull(p)
 	p.wakeState.Store(stateParked)
 	grow()
-	if req := f.takeMuteRequest(); req == nil || req.GetMuted() || woken != 1 {
+	if req := f.takeOneMuteRequest(); req == nil || req.GetMuted() || woken != 1 {
 		t.Errorf("with a pull the request is %v, and %d pulls are woken", req, woken)
 	}
 	f.End()

@@ -114,18 +114,18 @@ func mayNeedGunzip(resp *storagev1.GetResponse) bool {
 // canPatchInPlace reports whether record.AppendPatched gives a client the same message as appendRecord.
 func (e *recordEncoder) canPatchInPlace(v *record.View) bool {
 	return record.Patchable(v, e.storeHost, len(e.addedProperties)) && !isGzip(v.Body, v.SysFlag) &&
-		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !mayHavePrefixedProperties(v)
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !mayHaveKeptPrefix(v)
 }
 
-// mayHavePrefixedProperties reports whether a record is a retry or dead letter that may contain record.KeptPrefix.
-func mayHavePrefixedProperties(v *record.View) bool {
+// mayHaveKeptPrefix reports whether a record is a retry or dead letter that may contain record.KeptPrefix.
+func mayHaveKeptPrefix(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
 
 // appendRecord encodes a record anew.
 func (e *recordEncoder) appendRecord(v *record.View) {
 	e.propsBuf = e.propsBuf[:0]
-	kept := mayHavePrefixedProperties(v)
+	kept := mayHaveKeptPrefix(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		if kept && len(name) > len(record.KeptPrefix) {
 			name = bytes.TrimPrefix(name, []byte(record.KeptPrefix))

@@ -37,8 +37,8 @@ type Request struct {
 	Err            error
 	commitsForTool bool // a commit that waits for the coordinator, and so is not carried out in order
 
-	orderTicket turn.Turn // orders a send among the sends to its queue
-	firstTryAt  time.Time // when the first try of that send came
+	orderTicket      turn.Turn // orders a send among the sends to its queue
+	clientFirstTryAt time.Time // when the first try of that send came
 
 	send       *pendingSend
 	pooledBody *[]byte // holds the body of a send; nil: it has memory of its own
@@ -114,14 +114,14 @@ func (r *Request) GroupField(name string) string {
 	return r.Field(name)
 }
 
-// ReadTopicField is like TopicField, but also accepts the system topic that can only be read.
-func (r *Request) ReadTopicField(name string) string {
+// ReadableTopicField is like TopicField, but also accepts the system topic that can only be read.
+func (r *Request) ReadableTopicField(name string) string {
 	r.RecordErr(checkReadTopic(r.Field(name)))
 	return r.Field(name)
 }
 
 func (r *Request) parseQueue() queue {
-	return queue{r.ReadTopicField("topic"), int32(r.IntField("queueId", 0, maxQueueID))}
+	return queue{r.ReadableTopicField("topic"), int32(r.IntField("queueId", 0, maxQueueID))}
 }
 
 // ReserveMemory takes bytes from the memory budget until the request is answered.

@@ -63,7 +63,7 @@ func (s *Server) chooseRetryQueue(ctx context.Context, b *Broker, topic string, 
 	if asked <= 1 {
 		return 0
 	}
-	_, data, err := b.QueueData(ctx, topic, AcceptCachedQueues)
+	_, data, err := b.QueueData(ctx, topic, AnyQueuesFit)
 	if err != nil { // the put reports an outage
 		return 0
 	}

@@ -167,8 +167,8 @@ func (gs *groupRegistry) markIfMovedMember(p *membership) (newlyFound bool) {
 	return p.unidentified.mayBeMovedMember
 }
 
-// summarizeHeartbeats returns the summary of a member's heartbeats after a further heartbeat. It needs the lock.
-func (gs *groupRegistry) summarizeHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
+// nextHeartbeatSummary returns the summary of a member's heartbeats after a further heartbeat. It needs the lock.
+func (gs *groupRegistry) nextHeartbeatSummary(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
 	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxyID, FirstRequest: request, LastRequest: request}
 	for _, sub := range m.subscriptions {
 		next.Version = max(next.GetVersion(), sub.version)

@@ -27,7 +27,7 @@ type clientRoutes struct {
 	// hasSentMessages and hasPulled hold for the connection's lifetime.
 	hasSentMessages, hasPulled bool
 
-	javaQueries javaRouteHistory
+	javaRouteQueries javaRouteHistory
 }
 
 // observeRequest records the requests that clients make only at the proxy that their route names. Heartbeats count, as
@@ -57,7 +57,7 @@ func (c *conn) clientForProxyChoice(b *Broker) peers.Client {
 	remote := c.netConn.RemoteAddr()
 	client := peers.Client{
 		RemoteIP: c.remoteAddr.Addr(), LocalAddr: c.localAddr,
-		UsesAdvertised: b.advertisedAddr != "" && !c.isOnInternalPort(), UsesTLS: secured,
+		AdvertiseApplies: b.advertisedAddr != "" && !c.isOnInternalPort(), UsesTLS: secured,
 		UsesProxyProtocol: grpcx.TCPPeer(remote).String() != remote.String(),
 	}
 	if c.onVIPPort {

@@ -30,8 +30,8 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	if r.usesVIPChannel() && s.opts.OpenVIPPorts != nil {
-		s.opts.OpenVIPPorts()
+	if r.usesVIPChannel() && s.opts.OnVIPRouteQuery != nil {
+		s.opts.OnVIPRouteQuery()
 	}
 	if r.fromGoClient() && r.conn.goRouteHistory.withholdRoute(name, r.Opaque, s.isolationNow()) {
 		return Answer{}, r.conn.awaitGoClientTimeout()
@@ -141,8 +141,8 @@ func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 	}
 }
 
-// AcceptCachedQueues lets QueueData accept whatever queues the cache has.
-func AcceptCachedQueues(route.Topic, route.QueueData) bool { return true }
+// AnyQueuesFit lets QueueData accept whatever queues the cache has.
+func AnyQueuesFit(route.Topic, route.QueueData) bool { return true }
 
 // QueueData returns a topic and its queues in the broker group. If the cached queues do not fit, it fetches them.
 func (b *Broker) QueueData(

@@ -133,7 +133,7 @@ type pendingSend struct {
 	queueID                           int32
 	autoCreateQueueCount, maxAttempts int64
 
-	topic           route.Topic
+	topicRoute      route.Topic
 	chosenBrokerErr error // says that only another broker group can take the send.
 	batch           route.Batch
 	firstPutTry     node.Try
@@ -188,7 +188,7 @@ func (x *pendingSend) findDestination() error {
 		return err
 	}
 	name := x.messages[0].Topic
-	x.topic, x.queueID, x.chosenBrokerErr = s.resolveSendQueue(x.ctx, x.Caller, x.broker, name,
+	x.topicRoute, x.queueID, x.chosenBrokerErr = s.resolveSendQueue(x.ctx, x.Caller, x.broker, name,
 		x.queueID, x.autoCreateQueueCount)
 	if x.chosenBrokerErr == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.chosenBrokerErr) {
 		return x.routeToHome()
@@ -202,7 +202,7 @@ func (x *pendingSend) prepareBatch() error {
 		return nil
 	}
 	s, first, batch := x.conn.server, &x.messages[0], &x.batch
-	x.markForwardedForDedup(x.topic, x.broker, x.messages)
+	x.markForwardedForDedup(x.topicRoute, x.broker, x.messages)
 	*batch = route.Batch{
 		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, CPUShardKey: x.conn.id,
 	}
@@ -212,13 +212,13 @@ func (x *pendingSend) prepareBatch() error {
 	asked := sendOptionsOf(first)
 	batch.Timed, batch.Half = asked.isTimed && !batch.SentAsBatch, asked.isHalf && !batch.SentAsBatch
 	if asked.hasPriority {
-		applyPriority(x.topic, batch)
+		setBatchPriority(x.topicRoute, batch)
 	}
-	if err := s.setLiteQueueProperty(x.ctx, x.topic, x.messages); err != nil {
+	if err := s.setLiteQueueProperty(x.ctx, x.topicRoute, x.messages); err != nil {
 		return err
 	}
 	if batch.HasPriority {
-		data, _ := x.topic.QueuesAt(x.broker.Broker)
+		data, _ := x.topicRoute.QueuesAt(x.broker.Broker)
 		x.queueID = data.QueueForPriority(batch.Priority)
 	}
 	if batch.Half {
@@ -245,15 +245,15 @@ func (x *pendingSend) store() error {
 		return x.storeAtHomes()
 	}
 	if x.OneWay() {
-		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.chosenBrokerErr)
+		return b.putOneWay(x.ctx, x.topicRoute, x.queueID, x.batch, x.chosenBrokerErr)
 	}
 	err := x.chosenBrokerErr
 	if err == nil {
-		x.putResults, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
+		x.putResults, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topicRoute.CanSendElsewhere(b.Broker))
 	}
 	if !route.IsFinalOutcome(x.putResults, err) && x.mayBeOneWay() && !isPinnedToQueue(x.batch) &&
-		x.topic.CanSendElsewhere(b.Broker) {
-		x.putResults, err = b.storeAtOtherBroker(x.ctx, x.topic, x.queueID, x.batch)
+		x.topicRoute.CanSendElsewhere(b.Broker) {
+		x.putResults, err = b.storeAtOtherBroker(x.ctx, x.topicRoute, x.queueID, x.batch)
 	}
 	return err
 }
@@ -431,6 +431,6 @@ func (s *Server) recallMessage(ctx context.Context, r *Request) (Answer, error) 
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	id, err := s.brokerByName(words[2]).Producer.Recall(ctx, topic, words[4])
+	id, err := s.brokerByName(words[2]).TxAndRecallClient.Recall(ctx, topic, words[4])
 	return Answer{Fields: map[string]string{"msgId": id}}, err
 }

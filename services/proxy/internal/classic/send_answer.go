@@ -82,11 +82,11 @@ func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	before := len(*c.chunkBeingFilled)
 	*c.chunkBeingFilled = template.Append(*c.chunkBeingFilled, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
 		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
-		textUnlessEmpty(id), textUnlessEmpty(handle))
+		optionalTextValue(id), optionalTextValue(handle))
 	return c.addUnsentBytes(len(*c.chunkBeingFilled) - before)
 }
 
-func textUnlessEmpty(text string) frame.Value {
+func optionalTextValue(text string) frame.Value {
 	if text == "" {
 		return frame.Value{}
 	}

@@ -54,7 +54,7 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 	switch {
 	case err != nil:
 		if x.finish(err) {
-			go c.writeSoon(true)
+			go c.maybeYieldAndWrite(true)
 		}
 	case x.broker.PrepareFirstTry(x.ctx, x.queueID, &x.batch, &x.firstPutTry):
 		x.firstPutTry.CallerData = x
@@ -83,8 +83,8 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 		needsTopicTypeLookup(g.lastTopic, x.messages) {
 		return false
 	}
-	x.topic = g.lastTopic
-	if c.server.core.NeedsLiteLookup(x.topic) && !x.tryRouteToHome() {
+	x.topicRoute = g.lastTopic
+	if c.server.core.NeedsLiteLookup(x.topicRoute) && !x.tryRouteToHome() {
 		return false
 	}
 	c.switchStagingBroker(x.broker)
@@ -145,7 +145,7 @@ func (x *pendingSend) runSteps(steps ...func() error) {
 func (x *pendingSend) authorizeAndParse() error {
 	s := x.conn.server
 	x.ctx = x.startSpan(s.sendContext(x.Request))
-	_, err := s.dispatch(x.ctx, x.requestType, x.Request)
+	_, err := s.authorizeAndDispatch(x.ctx, x.requestType, x.Request)
 	return err
 }
 
@@ -157,7 +157,7 @@ func (x *pendingSend) finish(err error) (mustWrite bool) {
 		a, err = answerForPut(x.worstResult())
 	}
 	if (err != nil || a.Code != success) && !r.OneWay() {
-		c.server.sendDeadlines.recordFailure(r, r.firstTryAt)
+		c.server.sendDeadlines.recordFailure(r, r.clientFirstTryAt)
 	}
 	x.endSpan(a, err)
 	a = c.server.recordAndBuildAnswer(r.requestType, r, a, err)

@@ -38,7 +38,7 @@ type liteRouting struct {
 func (x *pendingSend) tryRouteToHome() bool {
 	var home route.QueueData
 	for i := range x.messages {
-		data, cached := x.conn.server.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
+		data, cached := x.conn.server.core.CachedLiteHome(x.topicRoute, liteTopicOf(&x.messages[i]))
 		if !cached || i > 0 && data.Broker != home.Broker {
 			return false
 		}
@@ -54,12 +54,12 @@ func (x *pendingSend) tryRouteToHome() bool {
 // routeToHome makes the home of the messages the destination of a send to a parent topic.
 func (x *pendingSend) routeToHome() error {
 	s := x.conn.server
-	if len(s.brokers) > 1 && needsTopicTypeLookup(x.topic, x.messages) {
+	if len(s.brokers) > 1 && needsTopicTypeLookup(x.topicRoute, x.messages) {
 		if t, err := s.core.CurrentTopic(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
-			x.topic = t
+			x.topicRoute = t
 		}
 	}
-	if !s.core.NeedsLiteLookup(x.topic) {
+	if !s.core.NeedsLiteLookup(x.topicRoute) {
 		return nil
 	}
 	homes, err := x.findHomes()
@@ -90,12 +90,12 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 	searches.SetLimit(searchesAtOnce)
 	for name, indexes := range indexesByName {
 		searches.Go(func() error {
-			home, there := x.topic.QueuesAt(x.broker.Broker)
+			home, there := x.topicRoute.QueuesAt(x.broker.Broker)
 			err := x.chosenBrokerErr
 			if rocketmq.CheckLiteTopic(name) == nil {
-				home, err = x.conn.server.core.LiteHome(ctx, x.topic, name)
+				home, err = x.conn.server.core.LiteHome(ctx, x.topicRoute, name)
 			} else if !there && err == nil { // The lookup in routeToHome has found the topic deleted there.
-				err = route.ErrNoTopic.With("topic", x.topic.Name)
+				err = route.ErrNoTopic.With("topic", x.topicRoute.Name)
 			}
 			for _, i := range indexes {
 				homes[i] = home
@@ -115,13 +115,13 @@ func (x *pendingSend) redirectToHome(home route.QueueData) {
 }
 
 func (x *pendingSend) takeHomeOrderTicket(home route.QueueData, t *turn.Turn) {
-	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
+	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topicRoute.Name, ID: rocketmq.TypeLite}, t)
 }
 
 // queueAtHome returns the parent's queue at a home. The sends to one queue of the client stay together there.
 func (x *pendingSend) queueAtHome(home route.QueueData) int32 {
 	queueID := max(x.queueID, 0)
-	if home.Broker == x.broker.Broker && queueID < x.topic.AcceptingQueueCount(home) {
+	if home.Broker == x.broker.Broker && queueID < x.topicRoute.AcceptingQueueCount(home) {
 		return queueID
 	}
 	return queueID % max(home.UsableWriteQueues(), 1)
@@ -129,7 +129,7 @@ func (x *pendingSend) queueAtHome(home route.QueueData) int32 {
 
 // batchPart holds the messages of a batch that have the same home.
 type batchPart struct {
-	homeBroker     route.QueueData
+	homeQueues     route.QueueData
 	batch          route.Batch
 	messageIndexes []int // are the indexes of its messages in the send.
 }
@@ -137,11 +137,11 @@ type batchPart struct {
 // splitByHome makes a part for each home, and gives each part an ordering ticket there.
 func (x *pendingSend) splitByHome() (parts []*batchPart) {
 	for i, home := range x.homeByMessage {
-		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeBroker.Broker == home.Broker })
+		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeQueues.Broker == home.Broker })
 		if at < 0 {
 			batch := route.Batch{SentAsBatch: true, CPUShardKey: x.batch.CPUShardKey, OrderTicket: new(turn.Turn)}
 			x.takeHomeOrderTicket(home, batch.OrderTicket)
-			at, parts = len(parts), append(parts, &batchPart{homeBroker: home, batch: batch})
+			at, parts = len(parts), append(parts, &batchPart{homeQueues: home, batch: batch})
 		}
 		p := parts[at]
 		p.batch.Messages, p.messageIndexes = append(p.batch.Messages, x.messages[i]), append(p.messageIndexes, i)
@@ -160,9 +160,9 @@ func (x *pendingSend) storeAtHomes() error {
 	x.putResults = make([]*client.Result, len(x.messages))
 	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
 		defer p.batch.OrderTicket.End()
-		b, queueID := x.conn.server.brokerByName(p.homeBroker.Name), x.queueAtHome(p.homeBroker)
+		b, queueID := x.conn.server.brokerByName(p.homeQueues.Name), x.queueAtHome(p.homeQueues)
 		if x.OneWay() {
-			return b.putOneWay(x.ctx, x.topic, queueID, p.batch, nil)
+			return b.putOneWay(x.ctx, x.topicRoute, queueID, p.batch, nil)
 		}
 		results, err := b.StoreBatch(x.ctx, queueID, p.batch, false)
 		if err != nil {

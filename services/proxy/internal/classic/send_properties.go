@@ -83,10 +83,10 @@ func (s *Server) setLiteQueueProperty(ctx context.Context, t route.Topic, messag
 	return nil
 }
 
-// applyPriority records the priority of a single message in its batch. As in RocketMQ, a message that waits or has a
+// setBatchPriority records the priority of a single message in its batch. As in RocketMQ, a message that waits or has a
 // message group loses its priority, and a list of messages stays in the producer's queue. So does a message for an
 // ordered topic.
-func applyPriority(t route.Topic, batch *route.Batch) {
+func setBatchPriority(t route.Topic, batch *route.Batch) {
 	m := &batch.Messages[0]
 	priority, ok := rocketmq.ParsePriority(m.Property(rocketmq.PropertyPriority))
 	switch {

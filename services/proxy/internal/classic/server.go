@@ -47,12 +47,12 @@ type Options struct {
 	MaxPullBytes int32
 	MaxBody      int   // the most bytes in the body of a send
 	MaxMemory    int64 // bytes that all connections may hold
-	// SendTimeout is the time that producers give a send.
-	SendTimeout time.Duration
+	// ClientSendTimeout is the time that producers give a send.
+	ClientSendTimeout time.Duration
 	// Tracer makes the spans of sends and changes; nil: no spans are exported.
 	Tracer trace.Tracer
-	// OpenVIPPorts is called before a route goes to a client that uses the VIP channel by default; may be nil.
-	OpenVIPPorts func()
+	// OnVIPRouteQuery is called before a route goes to a client that uses the VIP channel by default; may be nil.
+	OnVIPRouteQuery func()
 	// ProxyView returns what is known of the proxies that routes may name.
 	ProxyView func(context.Context) *peers.View
 	// IsIsolatedFromPeers reports whether the proxy is isolated and hears from no other proxy.
@@ -73,18 +73,18 @@ type Port struct {
 
 // Server serves connections. Its methods may be called concurrently, Run once.
 type Server struct {
-	opts             Options
-	core             *core.Core
-	requestTypes     map[int32]*RequestType
-	brokers          []*Broker
-	groups           *groupRegistry
-	clients          *clientRegistry
-	usedMemory       atomic.Int64 // the bytes that all connections hold
-	resumedPullBytes atomic.Int64 // bytes of the pulls that run after a wait
-	wokenPulls       wokenPullQueue
-	workers          workerPool
-	cpuPacer         grpcx.Pacer
-	resolvedHosts    sync.Map // the host of an advertised address -> netip.Addr
+	opts            Options
+	core            *core.Core
+	requestTypes    map[int32]*RequestType
+	brokers         []*Broker
+	groups          *groupRegistry
+	clients         *clientRegistry
+	usedMemory      atomic.Int64 // the bytes that all connections hold
+	workerPullBytes atomic.Int64 // bytes of the pulls that run after a wait
+	wokenPulls      wokenPullQueue
+	workers         workerPool
+	cpuPacer        grpcx.Pacer
+	resolvedHosts   sync.Map // the host of an advertised address -> netip.Addr
 
 	acceptedConnCount  atomic.Uint32 // counts connections
 	sendDeadlines      sendDeadlines
@@ -103,7 +103,7 @@ type Server struct {
 // New makes a server for the requests of producers and consumers. It fails if a request declares no right.
 func New(o Options, c *core.Core) (*Server, error) {
 	s := &Server{opts: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
-	s.sendDeadlines.clientTimeout = o.SendTimeout
+	s.sendDeadlines.clientTimeout = o.ClientSendTimeout
 	s.wokenPulls.setUp(s)
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
@@ -221,7 +221,7 @@ func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
 	if r.pull != nil {
 		a, err = r.pull.cleanUpAfterStep(s.resumePull(r.pull))
 	} else {
-		a, err = s.dispatchNewRequest(k, r)
+		a, err = s.dispatchWithNewContext(k, r)
 	}
 	return s.recordAndBuildAnswer(k, r, a, err)
 }
@@ -245,16 +245,16 @@ func (s *Server) recordAndBuildAnswer(k *RequestType, r *Request, a Answer, err 
 	return a
 }
 
-// dispatchNewRequest gives a request its context, and carries it out.
-func (s *Server) dispatchNewRequest(k *RequestType, r *Request) (Answer, error) {
+// dispatchWithNewContext gives a request its context, and carries it out.
+func (s *Server) dispatchWithNewContext(k *RequestType, r *Request) (Answer, error) {
 	r.startedAt = time.Now()
 	ctx, cancel := s.contextFor(r)
 	defer cancel()
-	return s.dispatch(ctx, k, r)
+	return s.authorizeAndDispatch(ctx, k, r)
 }
 
-// dispatch checks the right of a request, and calls its handler.
-func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
+// authorizeAndDispatch checks the right of a request, and calls its handler.
+func (s *Server) authorizeAndDispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
 	err := r.earlyRefusal
 	if err == nil {
 		r.requestType, r.Caller = k, r.conn.authenticator.ClassicCaller(k.Name, r.Command, r.Body)

@@ -131,11 +131,11 @@ func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error)
 		Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: decision,
 		FromCheck: checked == "true" || checked == "1", // the C++ library writes 1
 	}
-	err := b.Producer.End(ctx, ending)
+	err := b.TxAndRecallClient.End(ctx, ending)
 	// A master of release 4 answers a duplicate half message with the first copy's id as the transaction id.
 	if errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
 		ending.MessageId = first
-		err = b.Producer.End(ctx, ending)
+		err = b.TxAndRecallClient.End(ctx, ending)
 	}
 	if errors.Is(err, client.ErrTransactionShared) { // such a master will ask the producer again
 		err = nil

@@ -175,8 +175,8 @@ func (c *conn) yieldForAnswers() {
 	}
 }
 
-// writeSoon writes an answer that the reader has queued. A refusal yields first, to share a write with further ones.
-func (c *conn) writeSoon(refusal bool) {
+// maybeYieldAndWrite writes an answer that the reader has queued. A refusal yields first, to share a write with further ones.
+func (c *conn) maybeYieldAndWrite(refusal bool) {
 	if refusal {
 		runtime.Gosched()
 	}

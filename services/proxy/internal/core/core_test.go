@@ -259,7 +259,7 @@ func TestACheckReachesItsProducer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, true)
 	half := client.AsHalf(&client.Message{Topic: "t", Body: []byte("x")}, "shop")
-	if _, err := r.Broker("b").Producer.Put(t.Context(), half); err != nil {
+	if _, err := r.Broker("b").TxAndRecallClient.Put(t.Context(), half); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())

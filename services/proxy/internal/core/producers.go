@@ -40,7 +40,7 @@ type Producers struct {
 func newProducers(brokers []*route.Broker) *Producers {
 	ps := &Producers{byID: map[string][]*Producer{}, needed: syncx.NewEvent()}
 	for _, b := range brokers {
-		relay := b.Producer.Relay(func(id string, check *client.Check) bool {
+		relay := b.TxAndRecallClient.Relay(func(id string, check *client.Check) bool {
 			ps.mu.Lock()
 			p := ps.newest(id)
 			ps.mu.Unlock()

@@ -172,7 +172,7 @@ func (s *Server) RecallMessage(ctx context.Context, req *v2.RecallMessageRequest
 	resp.Status = s.call(ctx, "RecallMessage", req, func(ctx context.Context) error {
 		b, handle, err := s.core.Resolve(req.GetRecallHandle(), "recall handle")
 		if err = cmp.Or(core.CheckTopic(topic), err); err == nil {
-			resp.MessageId, err = b.Producer.Recall(ctx, topic, handle)
+			resp.MessageId, err = b.TxAndRecallClient.Recall(ctx, topic, handle)
 		}
 		return err
 	})

@@ -26,7 +26,7 @@ func (s *Server) EndTransaction(
 		b, id, err := s.core.Resolve(req.GetTransactionId(), "transaction id")
 		// The Go client answers a check whose outcome it does not know without a resolution.
 		if decision := decisionOf(req.GetResolution()); err == nil && decision != client.Undecided {
-			err = b.Producer.End(ctx, &client.Ending{
+			err = b.TxAndRecallClient.End(ctx, &client.Ending{
 				TransactionId: id, Topic: topic, ProducerGroup: topic, Outcome: decision,
 				FromCheck: req.GetSource() == v2.TransactionSource_SOURCE_SERVER_CHECK,
 			})

@@ -38,8 +38,8 @@ type Announcer struct {
 	HasAdvertisedAddress func(broker string) bool
 	// RouteMode is the key classic.routes.
 	RouteMode clusterv1.ClassicRoutes
-	// InProcessStorage is the storage in this process. It is nil if the proxy is a separate service.
-	InProcessStorage *clusterv1.Node
+	// InProcessStorageNode is the storage in this process. It is nil if the proxy is a separate service.
+	InProcessStorageNode *clusterv1.Node
 	// CheckReady is the proxy's health check.
 	CheckReady func(context.Context) error
 	// DescribeClassicPorts describes the classic ports and their clients. It is called once a second.
@@ -98,7 +98,7 @@ func (a *Announcer) OwnReport() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
 		Draining: a.draining.Load(), KnowsLiteTopics: true,
-		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.InProcessStorage),
+		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.InProcessStorageNode),
 	}
 	if p.Classic != nil {
 		p.Classic.Routes, p.Classic.Ready = a.effectiveRouteMode(), a.CheckReady(context.Background()) == nil
@@ -110,7 +110,7 @@ func (a *Announcer) OwnReport() *clusterv1.Proxy {
 		p.Limits = a.RecentlyHitLimits()
 	}
 	for _, b := range a.Cluster.Brokers() {
-		_, isMaster := roleInGroup(b, a.InProcessStorage)
+		_, isMaster := roleInGroup(b, a.InProcessStorageNode)
 		if isMaster {
 			p.Node.Master = true
 		}
@@ -187,7 +187,7 @@ func (a *Announcer) keepReportingTo(ctx context.Context, b *route.Broker, addr s
 
 // refreshPeerReports takes the reports of the other proxies from a config sync node.
 func (a *Announcer) refreshPeerReports(ctx context.Context, b *route.Broker, addr string) {
-	if !a.mayShareRoutes() {
+	if !a.needsPeerReports() {
 		return
 	}
 	asked := time.Now()

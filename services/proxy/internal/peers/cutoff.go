@@ -58,7 +58,7 @@ func (a *Announcer) WatchForCutOff(ctx context.Context, delivered func() int64, 
 	for draw := rand.Int(); backoff.Sleep(ctx, route.PollInterval); {
 		own, reports, lacks := a.OwnReport(), others, slices.ContainsFunc(a.Cluster.Brokers(), lacksMaster)
 		if lacks {
-			reports = a.askOtherProxies(ctx, others)
+			reports = a.gatherReportsInOutage(ctx, others)
 		} else if time.Since(remembered) >= refreshInterval || time.Since(a.StartedAt) < refreshInterval {
 			if now, ok := a.fetchOtherReports(ctx); ok {
 				others, remembered = now, time.Now()
@@ -68,7 +68,7 @@ func (a *Announcer) WatchForCutOff(ctx context.Context, delivered func() int64, 
 			reaches := func(p *clusterv1.Proxy) bool { return reachesMaster(p, b.Name) }
 			b.SetReachedByOtherProxies(lacks && slices.ContainsFunc(reports, reaches))
 		}
-		delay, cutOff := a.isCutOff(own, reports)
+		delay, cutOff := a.assessCutOff(own, reports)
 		if !lacks || !cutOff {
 			since = time.Time{}
 		} else if since.IsZero() {
@@ -122,10 +122,10 @@ func (a *Announcer) setCutOff(cutOff bool) {
 	}
 }
 
-// isCutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
+// assessCutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
 // lost master for serving until they notice its loss. A proxy that still reaches some master yields only to one that
 // reaches more. Otherwise all proxies might send their clients away because of one broker group.
-func (a *Announcer) isCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (delay time.Duration, yes bool) {
+func (a *Announcer) assessCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (delay time.Duration, yes bool) {
 	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return isRunning(p) && reachesMoreMasters(p, own) }) {
 		return route.ElectionTime, true
 	}
@@ -176,10 +176,10 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 	return a.GetHost() == b.GetHost() && a.GetListen() == b.GetListen()
 }
 
-// askOtherProxies returns the latest reports of the other proxies. It directly asks those that no config sync node
+// gatherReportsInOutage returns the latest reports of the other proxies. It directly asks those that no config sync node
 // hears from, as this proxy may reach no such node. remembered are the reports from before the outage. peerReports
 // cannot replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
-func (a *Announcer) askOtherProxies(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
+func (a *Announcer) gatherReportsInOutage(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
 	reports, _ := a.fetchOtherReports(ctx)
 	for _, old := range remembered {
 		if !slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, old) }) {

@@ -38,7 +38,7 @@ func TestTheDirectoryKeepsTheLatestReport(t *testing.T) {
 }
 
 func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
-	fresh, older := &route.MasterInfo{SharesRoutes: true}, &route.MasterInfo{}
+	fresh, older := &route.MasterInfo{LogDefaultsToSharedRoutes: true}, &route.MasterInfo{}
 	for i, tc := range []struct {
 		groups           []*route.MasterInfo
 		key, other, want clusterv1.ClassicRoutes
@@ -52,7 +52,7 @@ func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
 	} {
 		a := &Announcer{RouteMode: tc.key}
 		a.peerReports.record(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
-		if got := a.routeModeFor(tc.groups); got != tc.want {
+		if got := a.routeModeForMasters(tc.groups); got != tc.want {
 			t.Errorf("case %d: %v, want %v", i, got, tc.want)
 		}
 	}

@@ -18,8 +18,8 @@ type Client struct {
 	// RemoteIP is the client's address, and LocalAddr is the address at which its connection has arrived.
 	RemoteIP  netip.Addr
 	LocalAddr netip.AddrPort
-	// UsesAdvertised says that this proxy's classic.advertise applies to the client.
-	UsesAdvertised bool
+	// AdvertiseApplies says that this proxy's classic.advertise applies to the client.
+	AdvertiseApplies bool
 	// UsesProxyProtocol says that the connection began with a header of the PROXY protocol.
 	UsesProxyProtocol bool
 	UsesTLS           bool
@@ -100,7 +100,7 @@ func (v *View) addressForClient(p *proxy, c Client, broker string) string {
 	switch {
 	case p.brokerGroupReport(broker) == nil, !v.acceptsHandshake(p, c):
 		return ""
-	case c.UsesAdvertised:
+	case c.AdvertiseApplies:
 		return v.advertisedAddress(p, c, broker)
 	case c.UsesProxyProtocol:
 		return ""

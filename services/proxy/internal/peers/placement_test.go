@@ -49,7 +49,7 @@ func (s *scene) advertise(addresses ...string) {
 		r := []*report{s.self, s.master, s.third}[i].Routes[0]
 		r.Advertised, r.ClassicAddress = true, addr
 	}
-	s.UsesAdvertised, s.own = true, addresses[0]
+	s.AdvertiseApplies, s.own = true, addresses[0]
 }
 
 func (s *scene) onOneMachine(listen string) {
@@ -97,7 +97,7 @@ func TestTheAddressInARoute(t *testing.T) {
 		{"NAT with host names", "b:2", func(s *scene) { s.advertise("a:1", "b:2") }},
 		{"NAT only here", itself, func(s *scene) { s.advertise("a:1") }},
 		{"loopback is advertised", itself, func(s *scene) { s.advertise("localhost:1", "localhost:2") }},
-		{"inside of externalListen", master, func(s *scene) { s.advertise("a:1", "b:2"); s.UsesAdvertised = false }},
+		{"inside of externalListen", master, func(s *scene) { s.advertise("a:1", "b:2"); s.AdvertiseApplies = false }},
 		{"plain text is refused there", itself, func(s *scene) { s.master.Classic.RequiresTls = true }},
 		{"TLS", master, func(s *scene) { s.UsesTLS, s.master.Classic.RequiresTls = true, true }},
 		{"no certificate there", itself, func(s *scene) { s.UsesTLS, s.self.Classic.HasCertificate = true, true }},

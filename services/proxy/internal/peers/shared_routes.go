@@ -35,7 +35,7 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 	defer cancel()
 	for _, b := range a.Cluster.Brokers() {
 		known := b.LastMaster()
-		if _, was := roleInGroup(b, a.InProcessStorage); was && known != nil {
+		if _, was := roleInGroup(b, a.InProcessStorageNode); was && known != nil {
 			addr, err := b.StorageClient().FindMaster(ctx)
 			return err == nil && addr == known.Address
 		}
@@ -46,7 +46,7 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 // OwnGroupIsDown reports whether the proxy is part of a broker whose group has no master.
 func (a *Announcer) OwnGroupIsDown() bool {
 	for _, b := range a.Cluster.Brokers() {
-		if belongs, _ := roleInGroup(b, a.InProcessStorage); belongs {
+		if belongs, _ := roleInGroup(b, a.InProcessStorageNode); belongs {
 			return b.Down()
 		}
 	}
@@ -60,16 +60,16 @@ func (a *Announcer) effectiveRouteMode() clusterv1.ClassicRoutes {
 	for _, b := range a.Cluster.Brokers() {
 		masters = append(masters, b.LastMaster())
 	}
-	return a.routeModeFor(masters)
+	return a.routeModeForMasters(masters)
 }
 
-func (a *Announcer) routeModeFor(masters []*route.MasterInfo) clusterv1.ClassicRoutes {
+func (a *Announcer) routeModeForMasters(masters []*route.MasterInfo) clusterv1.ClassicRoutes {
 	if a.RouteMode != RoutesAuto {
 		return a.RouteMode
 	}
 	knowsAll := true
 	for _, m := range masters {
-		if m != nil && !m.SharesRoutes {
+		if m != nil && !m.LogDefaultsToSharedRoutes {
 			return routesLocalAfterUpgrade
 		}
 		knowsAll = knowsAll && m != nil
@@ -80,8 +80,8 @@ func (a *Announcer) routeModeFor(masters []*route.MasterInfo) clusterv1.ClassicR
 	return RoutesAuto
 }
 
-// mayShareRoutes reports whether the proxy needs the reports of the others.
-func (a *Announcer) mayShareRoutes() bool {
+// needsPeerReports reports whether the proxy needs the reports of the others.
+func (a *Announcer) needsPeerReports() bool {
 	routes := a.effectiveRouteMode()
 	return routes == RoutesShared || routes == RoutesAuto
 }
@@ -94,7 +94,7 @@ type datedView struct {
 
 // View returns what the proxy knows of all proxies. Right after the start it waits a moment for their reports.
 func (a *Announcer) View(ctx context.Context) *View {
-	for ctx.Err() == nil && time.Since(a.StartedAt) < route.ShortTimeout && a.mayShareRoutes() &&
+	for ctx.Err() == nil && time.Since(a.StartedAt) < route.ShortTimeout && a.needsPeerReports() &&
 		!a.askedAllConfigSyncs() {
 		backoff.Sleep(ctx, viewCacheTime/10)
 	}

@@ -119,15 +119,15 @@ func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
 	}
 	for _, other := range all {
 		if other != report {
-			p.isAtStandbySite = p.isAtStandbySite || omitsSlaveFromPeers(other.GetNode(), report.GetNode())
+			p.isAtStandbySite = p.isAtStandbySite || nodeDoesNotListSlave(other.GetNode(), report.GetNode())
 			p.behindBalancer = p.behindBalancer || isReporting(other) && p.sharesAddressWith(other)
 		}
 	}
 	return p
 }
 
-// omitsSlaveFromPeers reports whether a node does not count a slave of its broker group as a member.
-func omitsSlaveFromPeers(node, slave *clusterv1.Node) bool {
+// nodeDoesNotListSlave reports whether a node does not count a slave of its broker group as a member.
+func nodeDoesNotListSlave(node, slave *clusterv1.Node) bool {
 	return node != nil && node.GetBrokerName() == slave.GetBrokerName() && !slave.GetMaster() &&
 		!slices.Contains(node.GetPeers(), slave.GetAddress())
 }

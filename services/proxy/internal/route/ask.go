@@ -59,14 +59,14 @@ func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness
 // findTopicEntries returns the entries of a topic in all broker groups. The arguments are as for Cluster.findTopicAt.
 func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredFreshness, only *Broker) []brokerTopic {
 	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) {
-		return b.findTopic(ctx, name, c.freshnessForTarget(b, f, only)), nil
+		return b.findTopic(ctx, name, c.freshnessGivenTarget(b, f, only)), nil
 	})
 	return all
 }
 
-// freshnessForTarget is like requiredFreshnessAt, for a request that only one broker group will serve. Such a request
-// does not wait for another broker group that has answered before.
-func (c *Cluster) freshnessForTarget(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
+// freshnessGivenTarget is like requiredFreshnessAt, for a request that only one broker group will serve. Such a request does not
+// wait for another broker group that has answered before.
+func (c *Cluster) freshnessGivenTarget(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
 	if f = c.requiredFreshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
 		return cachedOrFirstLookup
 	}

@@ -106,8 +106,8 @@ func sameEntry(a, b any) bool {
 	return a == b || isMessage && proto.Equal(first, second)
 }
 
-// has reports whether the table had an entry at the last lookup.
-func (c *cache[E]) has(name string) bool {
+// hasValue reports whether the table had an entry at the last lookup.
+func (c *cache[E]) hasValue(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.entries[name].value != nil

@@ -57,8 +57,8 @@ type Options struct {
 // Broker is a broker group: a master, its slaves, and their config sync nodes.
 type Broker struct {
 	Name string
-	// Producer ends transactions and recalls messages.
-	Producer *client.Producer
+	// TxAndRecallClient ends transactions and recalls messages.
+	TxAndRecallClient *client.Producer
 	// DataPath appends, reads, leases and settles messages.
 	DataPath node.Node
 	// Coordinator knows the members and the positions of consumer groups.
@@ -211,7 +211,7 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 	}
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, roster: r,
-		Producer: storage.Producer(client.ProducerOptions{}),
+		TxAndRecallClient: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
 			Appender:      node.NewAppender(c.opts.Network, storage),
 			ConsumeClient: node.NewConsumeClient(c.opts.Network, groups),

@@ -73,7 +73,7 @@ func TestReadsThatWaitHoldUpNoProducer(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatal("the read has not reached the storage")
 	}
-	if err := b.Producer.End(ctx, new(client.Ending)); err != nil {
+	if err := b.TxAndRecallClient.End(ctx, new(client.Ending)); err != nil {
 		t.Errorf("while reads have all streams of their connection, a transaction ends with %v", err)
 	}
 }

@@ -65,7 +65,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		all.Go(func() { c.pollConfigLeader(ctx, b, log) })
 		all.Go(func() { b.logForeignNodes(ctx, log) })
 		if len(c.brokers) > 1 {
-			all.Go(func() { c.refreshInventories(ctx, b, log) })
+			all.Go(func() { c.keepInventoriesFresh(ctx, b, log) })
 		}
 		for _, addr := range b.Addresses.Storages {
 			all.Go(func() { b.watchStorage(ctx, addr, log) })

@@ -54,8 +54,8 @@ type liteParent struct {
 
 type liteInventory struct {
 	litehome.Inventory
-	began          time.Time
-	parentSnapshot Topic // It has the queue counts at the time of the inventory.
+	began               time.Time
+	parentRouteSnapshot Topic // It has the queue counts at the time of the inventory.
 	// displacedFlagSaved says that the other broker groups have once saved HasNamesHashedElsewhere. Another proxy
 	// may change it.
 	displacedFlagSaved bool
@@ -70,7 +70,7 @@ func (c liteInventory) needsRefresh(layoutAge time.Duration, now time.Time) bool
 // mayOmitLiteTopic reports whether a lite topic can have begun in b after the inventory, although its hash leads to
 // another broker group now. That is possible if the layout has changed since b last answered.
 func (c liteInventory) mayOmitLiteTopic(b *Broker, t Topic, name string) bool {
-	return c.parentSnapshot.liteHomeByHash(name).Broker == b && t.liteHomeByHash(name).Broker != b
+	return c.parentRouteSnapshot.liteHomeByHash(name).Broker == b && t.liteHomeByHash(name).Broker != b
 }
 
 // getOrCreateLocked returns a parent, and adds it if it is new. The caller holds the lock.
@@ -127,8 +127,8 @@ func (p *liteParents) setInventory(name string, b *Broker, c liteInventory) {
 	p.getOrCreateLocked(name).inventories[b] = c
 }
 
-// refreshInventories renews the inventories of the lite topics in a broker group until ctx ends.
-func (c *Cluster) refreshInventories(ctx context.Context, b *Broker, log *slog.Logger) {
+// keepInventoriesFresh renews the inventories of the lite topics in a broker group until ctx ends.
+func (c *Cluster) keepInventoriesFresh(ctx context.Context, b *Broker, log *slog.Logger) {
 	for pause := PollInterval / 8; backoff.Sleep(ctx, pause); pause = min(2*pause, PollInterval) {
 		for _, name := range c.liteParents.names() {
 			if err := c.refreshInventory(ctx, b, name); err != nil { // The polls report an outage.
@@ -154,11 +154,11 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 	case !b.Up() && !taken:
 		return nil
 	case !b.Up():
-		if !last.HasNamesHashedElsewhere && queueLayoutOf(last.parentSnapshot) != queueLayoutOf(t) { // Hashes may move.
+		if !last.HasNamesHashedElsewhere && queueLayoutOf(last.parentRouteSnapshot) != queueLayoutOf(t) { // Hashes may move.
 			last.HasNamesHashedElsewhere, last.displacedFlagSaved = true, false
 		}
 	case last.needsRefresh(layoutAge, now):
-		last = liteInventory{began: now, parentSnapshot: t}
+		last = liteInventory{began: now, parentRouteSnapshot: t}
 		if last.Inventory, err = b.fetchLiteInventory(ctx, t); err != nil {
 			return err
 		}

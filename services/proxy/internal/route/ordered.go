@@ -90,7 +90,7 @@ func (c *Cluster) CompleteOrderedRoute(ctx context.Context, t Topic) (Topic, err
 	entries := map[string]*config.Topic{}
 	for _, b := range c.brokers {
 		if s, _ := t.QueuesAt(b); !slices.Contains(t.unansweredBrokers, b) {
-			entries[b.Name] = withRoutePerm(s.Config, s.WriteQueues == 0)
+			entries[b.Name] = withoutWriteIfWiped(s.Config, s.WriteQueues == 0)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
@@ -99,8 +99,8 @@ func (c *Cluster) CompleteOrderedRoute(ctx context.Context, t Topic) (Topic, err
 	return t, nil
 }
 
-// withRoutePerm returns an entry, which may be nil, with the permission that routes show.
-func withRoutePerm(e *config.Topic, wiped bool) *config.Topic {
+// withoutWriteIfWiped returns an entry, which may be nil, with the permission that routes show.
+func withoutWriteIfWiped(e *config.Topic, wiped bool) *config.Topic {
 	if wiped && e.GetPerm()&permWrite != 0 {
 		e = proto.CloneOf(e)
 		e.Perm = new(e.GetPerm() &^ permWrite)
@@ -184,7 +184,7 @@ func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Ver
 	for name := range names {
 		entries := map[string]*config.Topic{}
 		for broker, table := range tables {
-			entries[broker] = withRoutePerm(table[name], config.Wipes(table[rocketmq.TopicWiped]))
+			entries[broker] = withoutWriteIfWiped(table[name], config.Wipes(table[rocketmq.TopicWiped]))
 		}
 		err := c.copyQueueCounts(ctx, entries)
 		if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // The other topics would wait for that node too.

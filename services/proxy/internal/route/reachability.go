@@ -118,16 +118,16 @@ func (b *Broker) MajorityIsSilent() bool {
 	return b.health.reachability.majorityIsSilent(len(b.Addresses.Storages))
 }
 
-// RecentlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
-func (c *Cluster) RecentlyIsolated() bool {
+// IsNewlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
+func (c *Cluster) IsNewlyIsolated() bool {
 	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(c.brokers, func(b *Broker) bool {
 		return b.Down() && b.MajorityIsSilent() && time.Since(*b.health.lastUpAt.Load()) < oldRouteLife
 	})
 }
 
-// IsLastServingNode reports whether a slave is the acting master of a broker group because half of its storages or more
+// IsServedByMinority reports whether a slave is the acting master of a broker group because half of its storages or more
 // are absent. A node that its peers reject, as after a wrong change of its settings, does not count.
-func (c *Cluster) IsLastServingNode(broker string) bool {
+func (c *Cluster) IsServedByMinority(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
 		_, hasMaster := b.StorageReportsMaster()
 		return (b.Name == broker || b.Addresses.HasDefaultName) && b.health.hasActingMaster.Load() &&

@@ -44,7 +44,7 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 		if tc.masterServes {
 			b.health.masterSighting.Store(&masterSighting{at: time.Now().Add(time.Hour)})
 		}
-		if c := (&Cluster{brokers: []*Broker{b}}); c.IsLastServingNode("a") != tc.want || c.IsLastServingNode("b") {
+		if c := (&Cluster{brokers: []*Broker{b}}); c.IsServedByMinority("a") != tc.want || c.IsServedByMinority("b") {
 			t.Errorf("%s: want %t for this broker group only", name, tc.want)
 		}
 	}

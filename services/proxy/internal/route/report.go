@@ -13,9 +13,9 @@ import (
 
 // MasterInfo identifies the last known master of a broker group.
 type MasterInfo struct {
-	Address, BrokerName string
-	NodeID              int64
-	SharesRoutes        bool
+	Address, BrokerName       string
+	NodeID                    int64
+	LogDefaultsToSharedRoutes bool
 }
 
 // LastMaster returns the last known master, or nil if none has answered yet.
@@ -36,7 +36,7 @@ func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 	if st, err := admin.Status(ctx); err == nil {
 		b.health.lastMaster.Store(&MasterInfo{
 			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
-			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.IDHasSharedRoutesTag(st.GetEpochs()[0].GetId()),
+			LogDefaultsToSharedRoutes: len(st.GetEpochs()) > 0 && epochs.IDHasSharedRoutesTag(st.GetEpochs()[0].GetId()),
 		})
 	}
 }

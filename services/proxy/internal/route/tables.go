@@ -163,7 +163,7 @@ func (c *Cluster) findTopicAt(ctx context.Context, name string, f requiredFreshn
 	var unknown []error       // It has an entry for each of t.unanswered.
 	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
 	for i, b := range c.brokers {
-		e, ok := b.findCachedTopic(name, c.freshnessForTarget(b, f, only))
+		e, ok := b.findCachedTopic(name, c.freshnessGivenTarget(b, f, only))
 		if !ok && awaited == nil {
 			awaited = c.findTopicEntries(ctx, name, f, only)
 		}
@@ -199,7 +199,7 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error
 	for _, b := range c.brokers {
-		e, ok := b.findCachedTopic(name, c.freshnessForTarget(b, recentlyCached, only))
+		e, ok := b.findCachedTopic(name, c.freshnessGivenTarget(b, recentlyCached, only))
 		if !ok {
 			return Topic{}, false
 		}

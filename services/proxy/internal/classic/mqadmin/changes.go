@@ -229,7 +229,7 @@ func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) 
 
 // resetOffsets resets a consumer group's offsets in a topic. Package position makes running consumers follow.
 func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error) {
-	req := &config.ResetRequest{Group: r.GroupField("group"), Topic: r.ReadTopicField("topic")}
+	req := &config.ResetRequest{Group: r.GroupField("group"), Topic: r.ReadableTopicField("topic")}
 	id, offset := r.IntFieldOr("queueId", -1), r.IntFieldOr("offset", -1)
 	switch at := r.IntField("timestamp", -1, math.MaxInt64); {
 	case id >= 0 && offset >= 0:
@@ -296,7 +296,7 @@ type groupForbidden struct {
 
 // updateGroupForbidden answers whether a group may read a topic. If the field readable is set, it changes that first.
 func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer, error) {
-	state, wish := groupForbidden{r.GroupField("group"), r.ReadTopicField("topic"), true}, r.Fields["readable"]
+	state, wish := groupForbidden{r.GroupField("group"), r.ReadableTopicField("topic"), true}, r.Fields["readable"]
 	if wish != "" && wish != "true" && wish != "false" {
 		r.RecordErr(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
 	}

@@ -53,16 +53,16 @@ func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error)
 	return answer{Body: consumeStatsBody(slices.Concat(rows...), tps)}, err
 }
 
-// topicLags has the rows of a group's lag, by topic.
-type topicLags = map[string][]*config.Lag
+// lagsByTopic has the rows of a group's lag, by topic.
+type lagsByTopic = map[string][]*config.Lag
 
 func isUnsubscribed(_ string, lags []*config.Lag) bool {
 	return slices.ContainsFunc(lags, (*config.Lag).GetUnsubscribed)
 }
 
 // fetchLagsByTopic returns a group's lag in these topics. An empty list means all topics in which it has offsets.
-func fetchLagsByTopic(ctx context.Context, b *broker, group string, topics []string) (topicLags, error) {
-	byTopic, prefix := topicLags{}, ""
+func fetchLagsByTopic(ctx context.Context, b *broker, group string, topics []string) (lagsByTopic, error) {
+	byTopic, prefix := lagsByTopic{}, ""
 	for _, topic := range topics {
 		byTopic[topic] = nil
 	}
@@ -81,7 +81,7 @@ func fetchLagsByTopic(ctx context.Context, b *broker, group string, topics []str
 // queueLags returns a group's lag in every read queue of its topics, as RocketMQ lists them: tools take an empty
 // answer for an error, and connectors begin at these offsets. Tools also fail at a topic that has no route.
 func (h *Handlers) queueLags(
-	ctx context.Context, r *request, b *broker, group string, byTopic topicLags,
+	ctx context.Context, r *request, b *broker, group string, byTopic lagsByTopic,
 ) (all []*config.Lag, _ error) {
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
 		if !r.Caller.SeesIn(group, topic) {
@@ -178,7 +178,7 @@ func (h *Handlers) lazyPulledOffsets(ctx context.Context, group string) pulledOf
 
 // groupProgress returns how far a group has got in all read queues of some topics.
 func (h *Handlers) groupProgress(
-	ctx context.Context, r *request, b *broker, group string, byTopic topicLags, pulled pulledOffsetsFunc,
+	ctx context.Context, r *request, b *broker, group string, byTopic lagsByTopic, pulled pulledOffsetsFunc,
 ) (rows []queueProgress, _ error) {
 	lags, err := h.queueLags(ctx, r, b, group, byTopic)
 	if err != nil {
@@ -251,7 +251,7 @@ func fillLastStoreTimes(ctx context.Context, b *broker, rows []queueProgress) er
 			return m.GetHeads(ctx, req)
 		})
 		if err != nil {
-			return ignoreNoTrafficStats(err)
+			return ignoreUnsupported(err)
 		}
 		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
 			part[i].LastConsumedStoreTime = head.GetStoreTimestamp()
@@ -316,8 +316,8 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 }
 
 // fetchLagsByGroup returns the lag of all consumer groups in the topics that they have not dropped.
-func fetchLagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]topicLags, error) {
-	byGroup, ordered := map[string]topicLags{}, map[string]bool{}
+func fetchLagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]lagsByTopic, error) {
+	byGroup, ordered := map[string]lagsByTopic{}, map[string]bool{}
 	if onlyOrdered {
 		if err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
 			ordered[t.GetName()] = t.GetOrder()
@@ -332,7 +332,7 @@ func fetchLagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[str
 			return nil
 		}
 		if byGroup[group] == nil {
-			byGroup[group] = topicLags{}
+			byGroup[group] = lagsByTopic{}
 		}
 		byGroup[group][topic] = append(byGroup[group][topic], lag)
 		return nil
@@ -342,7 +342,7 @@ func fetchLagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[str
 
 // groupConsumeStats describes a group as RocketMQ does, with one ConsumeStats for each topic.
 func (h *Handlers) consumeStatsOfGroup(
-	ctx context.Context, r *request, b *broker, group string, lags topicLags,
+	ctx context.Context, r *request, b *broker, group string, lags lagsByTopic,
 ) (g groupConsumeStats, _ error) {
 	rows, err := h.groupProgress(ctx, r, b, group, lags, h.lazyPulledOffsets(ctx, group))
 	if err != nil {

@@ -100,7 +100,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 
 // find returns the matching messages of one broker group, the newest first.
 func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
-	_, data, err := b.QueueData(ctx, q.topic, classic.AcceptCachedQueues)
+	_, data, err := b.QueueData(ctx, q.topic, classic.AnyQueuesFit)
 	if errors.Is(err, route.ErrNoTopic) || q.endTime < q.beginTime || q.bytesLeft <= 0 {
 		return nil, nil
 	}
@@ -286,7 +286,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
-	_, data, err := b.QueueData(ctx, topic, classic.AcceptCachedQueues)
+	_, data, err := b.QueueData(ctx, topic, classic.AnyQueuesFit)
 	if err != nil {
 		return answer{}, err
 	}

@@ -29,8 +29,8 @@ func getTraffic(
 	})
 }
 
-// ignoreNoTrafficStats drops the error of a storage whose release counts no traffic, or that counts too many names.
-func ignoreNoTrafficStats(err error) error {
+// ignoreUnsupported drops the error of a storage whose release counts no traffic, or that counts too many names.
+func ignoreUnsupported(err error) error {
 	if errdefs.ClassOf(err) == errdefs.Unimplemented || errdefs.ReasonOf(err) == "TRAFFIC_NOT_COUNTED" {
 		return nil
 	}
@@ -96,7 +96,7 @@ func meanMessageRate(
 ) (float64, error) {
 	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
 		t, err := getTraffic(ctx, b, kind, topic, group)
-		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), ignoreNoTrafficStats(err)
+		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), ignoreUnsupported(err)
 	})
 	if err := cmp.Or(errs...); err != nil {
 		return 0, err
