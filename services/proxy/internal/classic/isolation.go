@@ -175,7 +175,8 @@ func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 		r.javaRouteQueries.firstTopic, r.javaRouteQueries.firstAskedAt = topic, now.checkedAt
 	}
 	r.javaRouteQueries.hasSecondTopic = r.javaRouteQueries.hasSecondTopic || topic != r.javaRouteQueries.firstTopic
-	repeats := topic == r.javaRouteQueries.firstTopic && now.checkedAt.Sub(r.javaRouteQueries.firstAskedAt) >= routeRoundGap
+	repeats := topic == r.javaRouteQueries.firstTopic &&
+		now.checkedAt.Sub(r.javaRouteQueries.firstAskedAt) >= routeRoundGap
 	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaNeedsOtherProxy() || repeats && r.javaOnlyFetchedRoutes(now)
 	c.mu.Unlock()
 	if mustMove && !hasBetter {

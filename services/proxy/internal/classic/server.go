@@ -80,7 +80,7 @@ type Server struct {
 	groups          *groupRegistry
 	clients         *clientRegistry
 	usedMemory      atomic.Int64 // the bytes that all connections hold
-	workerPullBytes atomic.Int64 // bytes of the pulls that run after a wait
+	workerPullBytes atomic.Int64 // bytes of the pulls that run on workers
 	wokenPulls      wokenPullQueue
 	workers         workerPool
 	cpuPacer        grpcx.Pacer

@@ -175,7 +175,8 @@ func (c *conn) yieldForAnswers() {
 	}
 }
 
-// maybeYieldAndWrite writes an answer that the reader has queued. A refusal yields first, to share a write with further ones.
+// maybeYieldAndWrite writes an answer that the reader has queued. A refusal yields first, to share a write with further
+// ones.
 func (c *conn) maybeYieldAndWrite(refusal bool) {
 	if refusal {
 		runtime.Gosched()

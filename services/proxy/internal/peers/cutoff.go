@@ -122,9 +122,9 @@ func (a *Announcer) setCutOff(cutOff bool) {
 	}
 }
 
-// assessCutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
-// lost master for serving until they notice its loss. A proxy that still reaches some master yields only to one that
-// reaches more. Otherwise all proxies might send their clients away because of one broker group.
+// assessCutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may
+// take a lost master for serving until they notice its loss. A proxy that still reaches some master yields only to one
+// that reaches more. Otherwise all proxies might send their clients away because of one broker group.
 func (a *Announcer) assessCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (delay time.Duration, yes bool) {
 	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return isRunning(p) && reachesMoreMasters(p, own) }) {
 		return route.ElectionTime, true
@@ -176,8 +176,8 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 	return a.GetHost() == b.GetHost() && a.GetListen() == b.GetListen()
 }
 
-// gatherReportsInOutage returns the latest reports of the other proxies. It directly asks those that no config sync node
-// hears from, as this proxy may reach no such node. remembered are the reports from before the outage. peerReports
+// gatherReportsInOutage returns the latest reports of the other proxies. It directly asks those that no config sync
+// node hears from, as this proxy may reach no such node. remembered are the reports from before the outage. peerReports
 // cannot replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
 func (a *Announcer) gatherReportsInOutage(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
 	reports, _ := a.fetchOtherReports(ctx)

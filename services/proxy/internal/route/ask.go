@@ -64,8 +64,8 @@ func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredF
 	return all
 }
 
-// freshnessGivenTarget is like requiredFreshnessAt, for a request that only one broker group will serve. Such a request does not
-// wait for another broker group that has answered before.
+// freshnessGivenTarget is like requiredFreshnessAt, for a request that only one broker group will serve. Such a request
+// does not wait for another broker group that has answered before.
 func (c *Cluster) freshnessGivenTarget(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
 	if f = c.requiredFreshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
 		return cachedOrFirstLookup

@@ -65,9 +65,10 @@ func (b *Broker) cachedStartTime(key groupTopic) (cachedStartTime, bool) {
 	return kept, known
 }
 
-// MarkOldMessagesForNewGroup is called before a classic consumer reads or commits at b. If its group is new to the topic,
-// the other broker groups record which queues have old messages now, as b does itself. AlignConsumeStart leaves these
-// queues to their consumers, which may come much later. A broker group without such a record is read from its start.
+// MarkOldMessagesForNewGroup is called before a classic consumer reads or commits at b. If its group is new to the
+// topic, the other broker groups record which queues have old messages now, as b does itself. AlignConsumeStart leaves
+// these queues to their consumers, which may come much later. A broker group without such a record is read from its
+// start.
 func (c *Cluster) MarkOldMessagesForNewGroup(ctx context.Context, b *Broker, topic, group string) error {
 	key := groupTopic{group, topic}
 	if kept, known := b.cachedStartTime(key); known && kept.isCurrent() {

@@ -154,7 +154,8 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 	case !b.Up() && !taken:
 		return nil
 	case !b.Up():
-		if !last.HasNamesHashedElsewhere && queueLayoutOf(last.parentRouteSnapshot) != queueLayoutOf(t) { // Hashes may move.
+		// Hashes may move.
+		if !last.HasNamesHashedElsewhere && queueLayoutOf(last.parentRouteSnapshot) != queueLayoutOf(t) {
 			last.HasNamesHashedElsewhere, last.displacedFlagSaved = true, false
 		}
 	case last.needsRefresh(layoutAge, now):

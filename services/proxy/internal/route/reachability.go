@@ -125,8 +125,8 @@ func (c *Cluster) IsNewlyIsolated() bool {
 	})
 }
 
-// IsServedByMinority reports whether a slave is the acting master of a broker group because half of its storages or more
-// are absent. A node that its peers reject, as after a wrong change of its settings, does not count.
+// IsServedByMinority reports whether a slave is the acting master of a broker group because half of its storages or
+// more are absent. A node that its peers reject, as after a wrong change of its settings, does not count.
 func (c *Cluster) IsServedByMinority(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
 		_, hasMaster := b.StorageReportsMaster()

@@ -36,7 +36,8 @@ func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 	if st, err := admin.Status(ctx); err == nil {
 		b.health.lastMaster.Store(&MasterInfo{
 			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
-			LogDefaultsToSharedRoutes: len(st.GetEpochs()) > 0 && epochs.IDHasSharedRoutesTag(st.GetEpochs()[0].GetId()),
+			LogDefaultsToSharedRoutes: len(st.GetEpochs()) > 0 &&
+				epochs.IDHasSharedRoutesTag(st.GetEpochs()[0].GetId()),
 		})
 	}
 }

@@ -340,7 +340,7 @@ func fetchLagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[str
 	return byGroup, err
 }
 
-// groupConsumeStats describes a group as RocketMQ does, with one ConsumeStats for each topic.
+// consumeStatsOfGroup describes a group as RocketMQ does, with one ConsumeStats for each topic.
 func (h *Handlers) consumeStatsOfGroup(
 	ctx context.Context, r *request, b *broker, group string, lags lagsByTopic,
 ) (g groupConsumeStats, _ error) {
