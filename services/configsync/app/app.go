@@ -297,7 +297,7 @@ func (a *app) openServer() error {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
-	a.sync.ConfirmationWaitsBegun = a.replica.AwaitCountMark()
+	a.sync.ConfirmationWaitsBegun = a.replica.WaitsBegun()
 	if a.queues != nil {
 		a.sync.FetchLogEnd = a.queues.LogEnd
 	}

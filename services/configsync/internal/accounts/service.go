@@ -23,8 +23,8 @@ import (
 type Role interface {
 	// LeadingEpoch returns the epoch that the node leads in and a channel that is closed at its end, or an error.
 	LeadingEpoch() (int64, <-chan struct{}, error)
-	// Epoch is the highest epoch that the node knows of.
-	Epoch() int64
+	// HighestKnownEpoch is the highest epoch that the node knows of.
+	HighestKnownEpoch() int64
 	// Promise returns once Epoch has reached the epoch of a peer that is about to lead.
 	Promise(ctx context.Context, peer string, epoch int64) error
 }
@@ -97,7 +97,7 @@ func (k *Service) isOfGroup(addr string) bool {
 func (k *Service) Follow(ctx context.Context) error { return k.local.Run(ctx) }
 
 // KnownEpoch implements follow.Role.
-func (k *Service) KnownEpoch() int64 { return k.o.Role.Epoch() }
+func (k *Service) KnownEpoch() int64 { return k.o.Role.HighestKnownEpoch() }
 
 // Home implements follow.Role.
 func (k *Service) Home() (isHome, leads bool) {

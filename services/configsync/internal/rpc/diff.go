@@ -92,7 +92,7 @@ func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary,
 			continue
 		}
 		d.diffsLeftToList--
-		d.unsentDiffs = append(d.unsentDiffs, differenceOf(x))
+		d.unsentDiffs = append(d.unsentDiffs, differenceToProto(x))
 		d.unsentBytes += len(x.Key) + len(x.Left) + len(x.Right)
 		if len(d.unsentDiffs) == maxDiffsPerAnswer || d.unsentBytes >= maxDiffAnswerBytes {
 			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.unsentDiffs}); err != nil {
@@ -105,7 +105,7 @@ func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary,
 	return sum, nil
 }
 
-func differenceOf(x table.Difference) *configsyncv1.Difference {
+func differenceToProto(x table.Difference) *configsyncv1.Difference {
 	out := &configsyncv1.Difference{Kind: syncer.KindToProto(x.Kind), Key: x.Key, Field: x.Field, Here: x.Left, There: x.Right, QueueId: -1}
 	if n, err := strconv.ParseInt(strings.TrimPrefix(x.Field, "queue "), 10, 32); err == nil && x.Kind == entry.ConsumerOffsets {
 		out.QueueId = int32(n)

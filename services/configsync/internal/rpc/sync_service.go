@@ -35,8 +35,8 @@ type NodeRole interface {
 
 // PeerEpochs takes what peers report about epochs and offsets.
 type PeerEpochs interface {
-	// Epoch is the highest epoch that the node knows of.
-	Epoch() int64
+	// HighestKnownEpoch is the highest epoch that the node knows of.
+	HighestKnownEpoch() int64
 	// Promise ends this node's epoch if it is lower. PollSoon schedules a poll of a peer whose offsets differ.
 	Promise(ctx context.Context, peer string, epoch int64) error
 	PollSoon(peer string)
@@ -114,7 +114,7 @@ func (s *SyncService) checkCaller(c *configsyncv1.Caller) (epoch int64, over <-c
 	epoch, over, err = s.role.LeadingEpoch()
 	switch {
 	case c.GetAnyRole():
-		return max(epoch, s.peers.Epoch()), nil, nil
+		return max(epoch, s.peers.HighestKnownEpoch()), nil, nil
 	case err == nil && c.GetEpoch() > epoch:
 		return 0, nil, errStaleEpoch.With("epoch", epoch).With("known", c.GetEpoch())
 	}

@@ -241,7 +241,7 @@ func (ps *Registry) RestoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 		for _, l := range saved.Held {
 			if g, err := ps.ensureGroup(l.Group); err == nil {
 				ps.inheritLock(g, &configsyncv1.QueueLock{
-					ClientId: l.ClientID, Address: l.Address, Age: limits.Duration(l.SinceRenewalMs + max(0, age)),
+					ClientId: l.ClientID, Address: l.Address, Age: limits.MillisToProto(l.SinceRenewalMs + max(0, age)),
 					Queue: &configsyncv1.TopicQueue{Topic: l.Topic, QueueId: l.QueueID},
 				}, 1)
 			}

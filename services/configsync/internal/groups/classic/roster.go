@@ -138,7 +138,7 @@ func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
 		}
 	}
 	for _, l := range g.lostProxyMembers {
-		absence := limits.Duration(now + lingerTime - l.expiresAt)
+		absence := limits.MillisToProto(now + lingerTime - l.expiresAt)
 		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: absence})
 	}
 	count := len(members)

@@ -216,7 +216,7 @@ func (am *actingMaster) commit(ctx context.Context, cs []table.Commit, _ bool) e
 
 // stampSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
 func (am *actingMaster) stampSnapshot(next, previous *snapshot.Snapshot) {
-	next.Version, next.TakenAt = previous.Version, max(previous.SettlementStamp()+1, time.Now().UnixMilli())
+	next.Version, next.TakenAt = previous.Version, max(previous.SettledUpToStamp()+1, time.Now().UnixMilli())
 	// After a crash, the master may have answered more than this slave learns.
 	next.IsFinal = am.saver.finalBegun.Load() && !am.takeover.afterCrash
 }

@@ -35,7 +35,7 @@ func (r *rig) checkRebuilt() {
 		g.mu.Lock() // else nothing orders these reads before the next sweep
 		defer g.mu.Unlock()
 		for _, sub := range g.subs {
-			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), ProxyAndClientIDs: sub.replayCallers.ids()}
+			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), OrderedCallerIDs: sub.replayCallers.ids()}
 			for _, q := range sub.queues {
 				x.Queues = append(x.Queues, q.forSnapshot())
 			}
@@ -45,7 +45,7 @@ func (r *rig) checkRebuilt() {
 	slices.SortFunc(live.Subscriptions, func(a, b snapshot.Subscription) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 	})
-	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().ApplyRecords(inflight.Reader{})
+	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().DecodeOnWriterClock(inflight.Reader{})
 	r.must(err)
 	got, want := rebuilt.EncodeOldFormat(head, 3), live.EncodeOldFormat(head, 3)
 	r.check(bytes.Equal(got, want), "the file gives\n%x, but the session has\n%x", got, want)

@@ -51,7 +51,7 @@ func (r *rig) expectOffsets(want ...string) {
 // expectNoState checks what a slave or a restart would get.
 func (r *rig) expectNoState() {
 	r.t.Helper()
-	st, err := r.c.snapshotFile.Latest().ApplyRecords(inflight.Reader{})
+	st, err := r.c.snapshotFile.Latest().DecodeOnWriterClock(inflight.Reader{})
 	r.must(err)
 	r.check(len(st.Subscriptions)+st.Meta.Losses.Len()+st.Meta.FilterCounts.Len()+st.Meta.StartTimes.Len() == 0, "%+v", st)
 }

@@ -267,7 +267,7 @@ func (w *leaseCall) addLeasedRuns(q *queue, runs []inflight.LeasedRange) (count 
 		w.leasedRuns = append(w.leasedRuns, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.PriorAttempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
-			Delivery: r.DeliveryID, ScanEnd: r.FilterScanEnd, Excused: r.ExcusedAttempts,
+			Delivery: r.DeliveryID, ScanEnd: r.FilterScanLimit, Excused: r.ExcusedAttempts,
 		})
 	}
 	return count

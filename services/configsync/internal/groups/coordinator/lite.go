@@ -109,7 +109,7 @@ func (g *group) bindLite(parent string, callers []uint64) {
 	g.lite.membership = lite.NewGroup(lite.Options{
 		GroupName: g.name, SnapshotOrigin: s.lite.inheritedSnapshot, TotalSubscriptions: &s.lite.subscriptionCount,
 		NewIncarnationID: rand.Uint32,
-		HasMessages:      func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
+		EverHadMessages:  func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
 	})
 	for _, id := range callers {
 		g.lite.touchCaller(s.now(), id)

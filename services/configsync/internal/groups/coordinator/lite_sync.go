@@ -75,10 +75,10 @@ func (s *session) finishLiteChange(
 			lg.membership.OfferTopic(name)
 		}
 		if s.owner.isSoleCoordinator() { // The master does not learn of a change at an acting master.
-			resp.Token, resp.Intact = m.SyncToken(), m.InheritedSafeChanges()
+			resp.Token, resp.Intact = m.SyncToken(), m.InheritedReplicatedChanges()
 		}
 		if req.GetListHeld() {
-			resp.Held, resp.Ages = lg.membership.HeldTopics(m, s.now())
+			resp.Held, resp.Ages = lg.membership.TopicsHeldBy(m, s.now())
 		}
 		resp.Lost, changedAt = m.TakeLostTopics(), lg.saveIfChanged()
 		return nil
@@ -118,7 +118,7 @@ func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.SubscriptionChange {
 	if req.GetAsked() {
 		c.Source = lite.Application
 	} else if req.GetFromCopy() {
-		c.Source, c.BacklogAgeByTopic = lite.ProxyCopy, req.GetAges()
+		c.Source, c.LateChangeAges = lite.ProxyCopy, req.GetAges()
 	}
 	return c
 }

@@ -119,7 +119,7 @@ func (c *Coordinator) DescribeGroup(
 	resp.Tallies, resp.PullersServed = s.groupMeta.FilterCounts.Describe(req.GetGroup()),
 		s.classic.IsClassicGroup(req.GetGroup())
 	if at := s.selfCommitters.lastCommitOf(req.GetGroup()); at > 0 {
-		resp.SinceCommit = limits.Duration(s.now() - at)
+		resp.SinceCommit = limits.MillisToProto(s.now() - at)
 	}
 	if who := authz.From(ctx); !who.MayWatch() {
 		resp = withoutTopics(resp, func(topic string) bool { return !who.SeesIn(req.GetGroup(), topic) })
@@ -176,7 +176,7 @@ func (g *group) describe(
 			m := g.members[id]
 			resp.Members = append(resp.Members, &configsyncv1.GroupMember{
 				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],
-				Silence: limits.Duration(now - m.SeenAt), Protocol: m.protocol,
+				Silence: limits.MillisToProto(now - m.SeenAt), Protocol: m.protocol,
 			})
 			if withLite {
 				g.lite.describeMember(resp.GetMembers()[i], req.GetClientId() != "")

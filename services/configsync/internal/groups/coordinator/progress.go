@@ -32,7 +32,7 @@ func (q *queue) progressAt(now, offset int64) *configsyncv1.MessageProgress {
 	p := q.Progress(now, offset)
 	return &configsyncv1.MessageProgress{
 		QueueOffset: offset, State: configsyncv1.MessageState(p.State), Attempts: p.Attempts, Failures: p.Failures,
-		MaxAttempts: p.MaxAttempts, Holder: p.Holder, DueIn: limits.Duration(p.DueIn), Renewed: p.IsAutoRenewed,
+		MaxAttempts: p.MaxAttempts, Holder: p.Holder, DueIn: limits.MillisToProto(p.DueIn), Renewed: p.IsAutoRenewed,
 	}
 }
 

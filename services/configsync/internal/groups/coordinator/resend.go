@@ -92,7 +92,7 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 			r.NoRetryReason = "its classic consumers are pull or broadcasting consumers"
 		}
 	case members || r.LiteParent != "" || shared > ld.selfCommitters.lastCommitOf(name):
-		r.ShareQueues = true
+		r.UsePopRetryTopics = true
 	case r.HasOffsetsIn[rocketmq.RetryPrefix+name]:
 		r.AreClassic = true
 	}

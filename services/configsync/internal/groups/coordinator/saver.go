@@ -16,7 +16,7 @@ type snapshotSaver struct {
 	lastSnapshot *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
 	dirty       atomic.Bool  // something has changed since the latest snapshot was begun
-	latestStamp atomic.Int64 // Snapshot.SettlementStamp of the latest snapshot
+	latestStamp atomic.Int64 // Snapshot.SettledUpToStamp of the latest snapshot
 	sweepWanted syncx.Wakeup // asks for a snapshot before the next tick
 	finalBegun  atomic.Bool  // the session's last snapshot was begun, so a change may be lost
 	finalSaved  *syncx.Event // the session's last snapshot is complete
@@ -63,6 +63,6 @@ func (s *snapshotSaver) save(next *snapshot.Snapshot, record snapshot.Record) er
 	if err := s.file.Save(next); err != nil {
 		return err
 	}
-	s.writtenStamp.Advance(next.SettlementStamp())
+	s.writtenStamp.Advance(next.SettledUpToStamp())
 	return nil
 }

@@ -143,7 +143,7 @@ func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)
 		next.Locks = s.classic.LocksForSnapshot(s.now())
 	}
 	if s.saver.dirty.Swap(false) {
-		s.saver.latestStamp.Store(next.SettlementStamp())
+		s.saver.latestStamp.Store(next.SettledUpToStamp())
 		out.takesSnapshot, out.isFullSnapshot = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsNewBase()
 	}
 	for _, g := range s.allGroups() {

@@ -92,7 +92,7 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 		return nil
 	}
 	sub.applyTables()
-	spans, next := q.FailedRanges()
+	spans, next := q.AttemptedRanges()
 	if q.Ordered() || len(spans) == 0 {
 		return nil
 	}

@@ -89,10 +89,10 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	}
 	g.subs[topic], sub.topicsBySource[receipt.Original] = sub, topic
 	if sub.isLite() {
-		sub.startLite(x.ProxyAndClientIDs)
+		sub.startLite(x.OrderedCallerIDs)
 		return sub
 	}
-	sub.awaitCallers(x.ProxyAndClientIDs)
+	sub.awaitCallers(x.OrderedCallerIDs)
 	sub.onlyRetries = g.needsOnlyRetries(x)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -48,7 +48,7 @@ type takeoverState struct {
 // setStampsFrom records the snapshot of a session. If the last master may have gone on without this node, an acting
 // master's snapshot lacks the settlements that this master has applied meanwhile, however new its stamp is.
 func (t *takeoverState) setStampsFrom(from *snapshot.Snapshot, role storageclient.Role) {
-	t.inheritedStamp, t.replayFromVersion = from.SettlementStamp(), from.SettlementStamp()
+	t.inheritedStamp, t.replayFromVersion = from.SettledUpToStamp(), from.SettledUpToStamp()
 	if !role.HasAllOfEpoch(from.Epoch()) {
 		t.replayFromVersion = from.Version
 	}
@@ -100,7 +100,7 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 	}
 	s.startedAt = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.takeover.setStampsFrom(from, role)
-	s.saver.latestStamp.Store(from.SettlementStamp())
+	s.saver.latestStamp.Store(from.SettledUpToStamp())
 	s.restoreLocks(from.Locks, !s.takeover.afterCrash && from.Locks != nil, time.Now().UnixMilli()-from.TakenAt)
 	if s.hasMissedOtherSite(from) {
 		s.classic.IgnoreRosters()
@@ -124,7 +124,7 @@ func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 func (s *session) resumeSubscriptions(from *snapshot.State, missedGeneration bool) {
 	for _, x := range from.Subscriptions {
 		if missedGeneration { // The members of the other site may still work in ordered queues.
-			x.ProxyAndClientIDs = append(x.ProxyAndClientIDs, otherSiteCaller)
+			x.OrderedCallerIDs = append(x.OrderedCallerIDs, otherSiteCaller)
 		}
 		s.resumeSubscription(x, from.Members[x.Group])
 	}
@@ -258,7 +258,7 @@ func (s *session) resumeSubscription(x snapshot.Subscription, members map[string
 	}
 	s.quotaOf(x.Topic).Add(1)
 	if parent, name, isLite := lite.SplitQueueName(x.Topic); isLite && name == "" {
-		g.bindLite(parent, x.ProxyAndClientIDs)
+		g.bindLite(parent, x.OrderedCallerIDs)
 	} else {
 		g.addSubscription(x)
 	}

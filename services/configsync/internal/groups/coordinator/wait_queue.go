@@ -63,7 +63,7 @@ func (in *waitQueue) wakeMatching(which func(*leaseCall) bool) {
 // snapshotQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
 func (in *waitQueue) snapshotQueues(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
 	x := snapshot.Subscription{
-		Group: in.group.name, Topic: topic, ProxyAndClientIDs: in.replayCallers.ids(), LastRetryLogEnd: retryLogEnd,
+		Group: in.group.name, Topic: topic, OrderedCallerIDs: in.replayCallers.ids(), LastRetryLogEnd: retryLogEnd,
 	}
 	isBase := out.isFullSnapshot || in.snapshotWriter == nil
 	if isBase {
@@ -78,8 +78,8 @@ func (in *waitQueue) snapshotQueues(now int64, topic string, queues []*queue, re
 		}
 	}
 	if isBase || len(x.Queues) > 0 || in.snapshotWriter.HasChanges() ||
-		!slices.Equal(x.ProxyAndClientIDs, in.savedCallerIDs) {
-		in.snapshotWriter.Now, in.savedCallerIDs = now, x.ProxyAndClientIDs
+		!slices.Equal(x.OrderedCallerIDs, in.savedCallerIDs) {
+		in.snapshotWriter.Now, in.savedCallerIDs = now, x.OrderedCallerIDs
 		out.subscriptionBytes = x.Append(out.subscriptionBytes, in.snapshotWriter)
 	}
 }

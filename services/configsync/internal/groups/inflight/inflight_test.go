@@ -104,7 +104,7 @@ func TestTakeIsBoundedByRoomEndAndOpenOffsets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, tc.end, Lease{MaxOpenPerQueue: tc.maxOpen})
 			want(t, r.take(tc.room),
-				[]LeasedRange{{Count: tc.want, Action: Deliver, DeliveryID: 1, FilterScanEnd: tc.end}})
+				[]LeasedRange{{Count: tc.want, Action: Deliver, DeliveryID: 1, FilterScanLimit: tc.end}})
 			want(t, r.NextNew(), int64(tc.want))
 			want(t, r.CountUnfinished(0, tc.end), tc.end)
 		})

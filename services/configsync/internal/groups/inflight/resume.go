@@ -8,13 +8,13 @@ import (
 // rebasedDeadline converts the time that was left at the snapshot to a deadline on the new clock.
 func (r *Reader) rebasedDeadline(left int64) int64 { return r.Now + max(0, left-max(r.SnapshotAge, 0)) }
 
-// Resume is called after Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at
+// RebaseToNow is called after Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at
 // the snapshot, to the clock that shows Now. The leases go to their members, the oldest first.
-func (r *Reader) Resume() {
+func (r *Reader) RebaseToNow() {
 	for q := range r.queues {
 		q.blockedUntil = r.rebasedDeadline(q.blockedUntil - r.WrittenAt)
 		for i := range q.openEntries {
-			r.resumeEntry(&q.openEntries[i])
+			r.rebaseEntry(&q.openEntries[i])
 		}
 	}
 	resumed := map[*Member]*Member{}
@@ -38,8 +38,8 @@ func (r *Reader) Resume() {
 	}
 }
 
-// resumeEntry gives a member time to report about a message that it holds, which it could not while no coordinator led.
-func (r *Reader) resumeEntry(e *entry) {
+// rebaseEntry gives a member time to report about a message that it holds, which it could not while no coordinator led.
+func (r *Reader) rebaseEntry(e *entry) {
 	if e.phase == due || e.deadline() <= r.WrittenAt {
 		e.dueAt = r.Now
 		return

@@ -6,9 +6,9 @@ type UnfinishedRange struct {
 	Failures int32
 }
 
-// FailedRanges returns the open offsets before the first that was never sent, for consumers that know only a committed
+// AttemptedRanges returns the open offsets before the first that was never sent, for consumers that know only a committed
 // offset. These go on at next. A message that was never sent may not have passed the group's filter yet.
-func (q *Queue) FailedRanges() (spans []UnfinishedRange, next int64) {
+func (q *Queue) AttemptedRanges() (spans []UnfinishedRange, next int64) {
 	for i := range q.openEntries {
 		e := &q.openEntries[i]
 		if e.attempts == 0 {

@@ -20,7 +20,7 @@ type LeasedRange struct {
 	ExcusedAttempts int32 // the earlier deliveries that do not count toward the limit
 	Action          LeaseAction
 	DeliveryID      uint64
-	FilterScanEnd   int64 // up to where SkipFiltered may extend it; 0: not at all
+	FilterScanLimit int64 // up to where SkipFiltered may extend it; 0: not at all
 }
 
 // spillThreshold is the number of open offsets from which failed messages go to the retry topic.
@@ -122,7 +122,7 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []LeasedRa
 	runs, room = q.redeliver(now, l, room, spill && len(q.openEntries) > min(spillThreshold, int(l.MaxOpenPerQueue/2)))
 	if n := min(room, q.leasableNewCount(l.MaxOpenPerQueue)); n > 0 {
 		runs = append(runs, LeasedRange{
-			Offset: q.next, Count: int32(n), Action: Deliver, DeliveryID: l.DeliveryID, FilterScanEnd: q.end,
+			Offset: q.next, Count: int32(n), Action: Deliver, DeliveryID: l.DeliveryID, FilterScanLimit: q.end,
 		})
 		q.openEntries = slices.Grow(q.openEntries, n)
 		for range n {
@@ -206,10 +206,10 @@ func (q *Queue) markNewDueThrough(offset int64) {
 func (q *Queue) leaseNew(now int64, l *Lease, offset int64) {
 	q.openEntries, q.next = append(q.openEntries, entry{offset: offset, dueAt: now + UnsentTimeout, lease: l}), offset+1
 	l.addMessage()
-	q.recordDelivery(now, l)
+	q.recordNewLease(now, l)
 }
 
-func (q *Queue) recordDelivery(now int64, l *Lease) {
+func (q *Queue) recordNewLease(now int64, l *Lease) {
 	l.leasedAt = now
 	q.nextDeadline, q.lastDeliveryID, q.hasLeased = min(q.nextDeadline, now+UnsentTimeout), l.DeliveryID, true
 	q.heldCountAtReset, q.heldOffsetsAtReset = 0, nil
@@ -239,7 +239,7 @@ func (q *Queue) leaseEntry(now int64, l *Lease, runs []LeasedRange, e *entry, ac
 	}
 	e.lease, e.dueAt, e.attemptCounted = l, now+UnsentTimeout, false
 	q.setPhase(e, to)
-	q.recordDelivery(now, l)
+	q.recordNewLease(now, l)
 	return appendToRanges(runs, e, action)
 }
 

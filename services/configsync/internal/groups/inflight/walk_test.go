@@ -113,7 +113,7 @@ func (w *walk) reload() {
 	var q Queue
 	r.Read(&q)
 	r.Finish()
-	r.Resume()
+	r.RebaseToNow()
 	if r.Err() != nil || r.Left() > 0 {
 		w.t.Fatalf("%v, %d bytes left", r.Err(), r.Left())
 	}

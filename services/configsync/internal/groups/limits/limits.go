@@ -46,8 +46,8 @@ func CeilMillis(d *durationpb.Duration) int64 {
 	return (d.AsDuration() + time.Millisecond - 1).Milliseconds()
 }
 
-// Duration converts milliseconds to a duration.
-func Duration(ms int64) *durationpb.Duration {
+// MillisToProto converts milliseconds to a duration.
+func MillisToProto(ms int64) *durationpb.Duration {
 	return durationpb.New(time.Duration(ms) * time.Millisecond)
 }
 
@@ -64,9 +64,9 @@ func (s *OffsetStallTimer) Observe(offset, now int64) {
 // Elapsed returns for how long Observe has seen this offset.
 func (s *OffsetStallTimer) Elapsed(offset, now int64) *durationpb.Duration {
 	if s.since == 0 || s.offset != offset {
-		return Duration(0)
+		return MillisToProto(0)
 	}
-	return Duration(now - s.since)
+	return MillisToProto(now - s.since)
 }
 
 // ErrStorageBehind says that a message which the log must have cannot be read yet.

@@ -45,8 +45,8 @@ type SubscriptionChange struct {
 	ReplacesAll bool
 	// ProxyCopyID names the proxy's copy through which the change comes; 0: there is none.
 	ProxyCopyID uint64
-	// BacklogAgeByTopic has the names of a ProxyCopy from the proxy's backlog, with the time since their change.
-	BacklogAgeByTopic map[string]int64
+	// LateChangeAges has the names of a ProxyCopy from the proxy's backlog, with the time since their change.
+	LateChangeAges map[string]int64
 }
 
 // BeginChange ends the subscriptions that a change ends, also for other members. It returns the lite topics that the
@@ -65,7 +65,7 @@ func (g *Group) BeginChange(m *Member, c SubscriptionChange, now int64) (rewound
 		if c.Source == Application && g.settings.ResetOnUnsubscribe && mayRewind {
 			rewound = append(rewound, name)
 		}
-		if age, isLate := c.BacklogAgeByTopic[name]; !isLate || m.topics.All[name].since <= now-age {
+		if age, isLate := c.LateChangeAges[name]; !isLate || m.topics.All[name].since <= now-age {
 			g.removeSubscription(m, name, now)
 		}
 	}
@@ -94,13 +94,13 @@ func (g *Group) FinishChange(m *Member, c SubscriptionChange, now int64) {
 		return
 	}
 	for _, name := range c.Add {
-		switch age, isLate := c.BacklogAgeByTopic[name]; {
+		switch age, isLate := c.LateChangeAges[name]; {
 		case c.Source == Application:
 			g.subscribe(m, name, now, now)
 		case c.Source == ClientList:
 			g.reassertSubscription(m, name, now)
 			g.resolveRivalClaims(m, name, now)
-		case isLate && (m.trustsProxyCopy(c.ProxyCopyID) || now-age > m.unsubscribedAt):
+		case isLate && (m.trustsProxyCopy(c.ProxyCopyID) || now-age > m.noUnsubscribeAfter):
 			g.applyLateSubscription(m, name, now-age, now)
 		case m.trustsProxyCopy(c.ProxyCopyID):
 			g.reassertSubscription(m, name, now)
@@ -121,7 +121,7 @@ func (g *Group) subscribe(m *Member, name string, since, now int64) {
 // applyLateSubscription applies a subscription that this coordinator has missed. Of two subscribers, the later wins.
 func (g *Group) applyLateSubscription(m *Member, name string, since, now int64) {
 	takenAt := int64(unknownTime)
-	if holders := g.holders(name); g.settings.Exclusive && len(holders) > 0 && holders[0] != m {
+	if holders := g.activeSubscribers(name); g.settings.Exclusive && len(holders) > 0 && holders[0] != m {
 		takenAt = holders[0].topics.All[name].since
 	}
 	if m.hasLostTopic(name) {

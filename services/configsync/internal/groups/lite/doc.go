@@ -36,9 +36,9 @@
 // A proxy passes the client's calls on to all broker groups, and has three things for each member:
 //
 //   - The backlog has the successful changes that are not safe at a broker group. The proxy delivers them later, with
-//     their ages. A broker group that was down for longer than an election gets [Group.HeldTopics] from another one.
+//     their ages. A broker group that was down for longer than an election gets [Group.TopicsHeldBy] from another one.
 //   - The copy has the member's lite topics, as far as the proxy has seen them. The proxy repeats it at a coordinator
-//     whose record of the member is not intact ([Member.InheritedSafeChanges]). trust.go says which copy counts.
+//     whose record of the member is not intact ([Member.InheritedReplicatedChanges]). trust.go says which copy counts.
 //   - The watch runs at the proxy that has the member's stream. It turns [Member.TopicsLostSince] into notices, even if
 //     the member is busy. With a new stream or a new coordinator, it gets all remembered losses again.
 //

@@ -39,8 +39,8 @@ type Options struct {
 	SnapshotOrigin SnapshotOrigin
 	// TotalSubscriptions counts the subscriptions of all groups.
 	TotalSubscriptions *atomic.Int64
-	// HasMessages reports whether a lite topic has ever had a message.
-	HasMessages func(name string) bool
+	// EverHadMessages reports whether a lite topic has ever had a message.
+	EverHadMessages func(name string) bool
 	// NewIncarnationID provides the numbers that tell the records of members apart.
 	NewIncarnationID func() uint32
 }
@@ -88,11 +88,11 @@ func (g *Group) FindMember(id string) *Member { return g.members.All[id] }
 func (g *Group) Join(id string, now int64) *Member {
 	m := g.FindMember(id)
 	if m == nil {
-		m = &Member{id: id, incarnationID: g.opts.NewIncarnationID() | 1, unsubscribedAt: unknownTime}
+		m = &Member{id: id, incarnationID: g.opts.NewIncarnationID() | 1, noUnsubscribeAfter: unknownTime}
 		g.members.Put(id, m)
 		if g.opts.SnapshotOrigin.MayLackChanges && now < QuietTime { // The copy of any proxy may lack removals too.
 			g.markRecentRemoval(m, noCopy, now)
-			m.unsubscribedAt = 0
+			m.noUnsubscribeAfter = 0
 		}
 	}
 	m.Touch(now)
@@ -126,7 +126,7 @@ func (g *Group) ExpireMembersAndLosses(now int64) {
 			}
 		}
 		if m.lastRemovalAt > 0 && now-m.lastRemovalAt > QuietTime {
-			m.lastRemovalAt, m.trustedCopyID = 0, anyCopy
+			m.lastRemovalAt, m.trustedProxyCopyID = 0, anyCopy
 			g.changeLog.record(m, rowQuiet, "")
 		}
 	}
@@ -157,7 +157,7 @@ func (g *Group) ReaderCount(name string) int {
 	if g.settings.Wildcard {
 		return len(g.members.All)
 	}
-	return len(g.holders(name))
+	return len(g.activeSubscribers(name))
 }
 
 // IsSubscribed reports whether a member has subscribed to a lite topic by its name.
@@ -166,8 +166,8 @@ func (g *Group) IsSubscribed(name string) bool { return len(g.subscribers.All[na
 // SubscribedTopics returns the lite topics that members have subscribed to, in any order.
 func (g *Group) SubscribedTopics() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
 
-// HeldTopics returns the lite topics in which a member is Holding, and the known ages of these subscriptions.
-func (g *Group) HeldTopics(m *Member, now int64) (names []string, ages map[string]int64) {
+// TopicsHeldBy returns the lite topics in which a member is Holding, and the known ages of these subscriptions.
+func (g *Group) TopicsHeldBy(m *Member, now int64) (names []string, ages map[string]int64) {
 	ages = map[string]int64{}
 	for name, sub := range m.topics.All {
 		if g.SubscriptionState(m, name) != Holding {
@@ -180,7 +180,7 @@ func (g *Group) HeldTopics(m *Member, now int64) (names []string, ages map[strin
 	return names, ages
 }
 
-func (g *Group) holders(name string) []*Member {
+func (g *Group) activeSubscribers(name string) []*Member {
 	all := g.subscribers.All[name]
 	if g.settings.Exclusive && len(all) > 0 {
 		return all[:1]
@@ -197,7 +197,7 @@ func (g *Group) addSubscription(m *Member, name string) {
 	g.subscribers.Put(name, append(g.subscribers.All[name], m))
 	g.opts.TotalSubscriptions.Add(1)
 	g.changeLog.record(m, rowAdded, name)
-	if g.opts.HasMessages(name) {
+	if g.opts.EverHadMessages(name) {
 		g.offerTo(m, name)
 	}
 }
@@ -210,7 +210,7 @@ func (g *Group) removeSubscription(m *Member, name string, now int64) {
 	m.topics.Remove(name)
 	g.removeSubscriber(m, name)
 	g.opts.TotalSubscriptions.Add(-1)
-	g.markRecentRemoval(m, m.trustedCopyID, now)
+	g.markRecentRemoval(m, m.trustedProxyCopyID, now)
 	g.changeLog.record(m, rowRemoved, name)
 	m.trimReady()
 }

@@ -9,12 +9,12 @@ import (
 
 // Member is a coordinator's record of one consumer in a lite group.
 type Member struct {
-	id                   string
-	incarnationID        uint32 // a random number for this record
-	changeCount          uint32 // counts the changes that the application has asked for
-	inheritedAllChanges  bool   // the record has inherited all changes
-	inheritedSafeChanges bool   // the record has inherited all safe changes (see doc.go)
-	lastSeen             int64  // the time of its last call
+	id                         string
+	incarnationID              uint32 // a random number for this record
+	changeCount                uint32 // counts the changes that the application has asked for
+	inheritedAllChanges        bool   // the record has inherited all changes
+	inheritedReplicatedChanges bool   // the record has inherited all safe changes (see doc.go)
+	lastSeen                   int64  // the time of its last call
 
 	topics          ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
 	readyTopics     []string                   // the oldest first; it may have names that the member has given up
@@ -24,9 +24,9 @@ type Member struct {
 	unreportedLosses  []string                // the losses that no answer to its own calls has named yet
 	lastLossNoticeSeq uint32                  // the number of its last notice
 
-	lastRemovalAt  int64  // when it last gave a lite topic up; 0: not within QuietTime
-	trustedCopyID  uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
-	unsubscribedAt int64  // the latest time at which its client may have given a lite topic up
+	lastRemovalAt      int64  // when it last gave a lite topic up; 0: not within QuietTime
+	trustedProxyCopyID uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
+	noUnsubscribeAfter int64  // the latest time at which its client may have given a lite topic up
 
 	recentAttemptIDs  [8]uint64 // the attempt ids of its last answers
 	oldLeasesSearched bool      // the leases from before this coordinator were searched for an attempt id
@@ -41,8 +41,8 @@ type subscription struct {
 // unknownTime stands for a time that the coordinator does not know. Each known time counts as later.
 const unknownTime = math.MinInt64 / 2
 
-// InheritedSafeChanges reports whether the record has inherited all safe changes, so no proxy needs to repeat them.
-func (m *Member) InheritedSafeChanges() bool { return m.inheritedSafeChanges }
+// InheritedReplicatedChanges reports whether the record has inherited all safe changes, so no proxy needs to repeat them.
+func (m *Member) InheritedReplicatedChanges() bool { return m.inheritedReplicatedChanges }
 
 // Touch records that the member is making a call.
 func (m *Member) Touch(now int64) { m.lastSeen = now }

@@ -18,7 +18,7 @@ func (g *Group) OfferTopic(name string) {
 		g.ready.wildcardMember.pushReady(name)
 		return
 	}
-	holders := g.holders(name)
+	holders := g.activeSubscribers(name)
 	for i := range holders {
 		g.offerTo(holders[(g.ready.nextHolderIndex+i)%len(holders)], name)
 	}

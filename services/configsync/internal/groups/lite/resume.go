@@ -52,9 +52,9 @@ func (g *Group) resumeMember(m *Member, saved *savedMember, now int64) {
 	mayLackRemovals := origin.WriterCrashed && saved.hasRecentRemoval &&
 		(origin.MostPeersSilent || !saved.removalsWereSaved)
 	m.inheritedAllChanges = origin.HasAllChanges()
-	m.inheritedSafeChanges = origin.WasSoleCoordinator && !origin.MostPeersSilent && !mayLackRemovals
-	m.trustedCopyID, m.unsubscribedAt = saved.trustedCopyID, origin.TakenAt
-	if m.trustedCopyID != anyCopy {
+	m.inheritedReplicatedChanges = origin.WasSoleCoordinator && !origin.MostPeersSilent && !mayLackRemovals
+	m.trustedProxyCopyID, m.noUnsubscribeAfter = saved.trustedProxyCopyID, origin.TakenAt
+	if m.trustedProxyCopyID != anyCopy {
 		m.lastRemovalAt = now
 	}
 	for name, row := range saved.subscribeSeqByTopic {

@@ -75,7 +75,7 @@ func (g *Group) appendAll(b []byte) []byte {
 	for id, m := range g.members.All {
 		b = appendRow(b, rowMember, id)
 		if m.lastRemovalAt > 0 {
-			b = appendRow(b, rowChanging, encodeTrustedCopy(m.trustedCopyID))
+			b = appendRow(b, rowChanging, encodeTrustedCopy(m.trustedProxyCopyID))
 		}
 		for name := range m.topics.All {
 			b = appendRow(b, rowAdded, name)
@@ -105,7 +105,7 @@ type savedMember struct {
 	subscribeSeqByTopic map[string]int // the number of each lite topic's last rowAdded; 0 for a lost one
 	hasRecentRemoval    bool
 	removalsWereSaved   bool // its confirmed unsubscriptions have waited for a snapshot
-	trustedCopyID       uint64
+	trustedProxyCopyID  uint64
 }
 
 // Read applies all rows that r has left. takeForeign reports whether a text is from AppendOpaqueRow.
@@ -134,7 +134,7 @@ func (s *SavedGroups) Read(r *packed.Reader, takeForeign func(text string) bool)
 		case kind == rowChanging, kind == rowQuiet:
 			members[id].hasRecentRemoval = kind == rowChanging
 			members[id].removalsWereSaved = len(text) > 1 && text[0] == '0'
-			members[id].trustedCopyID, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
+			members[id].trustedProxyCopyID, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
 		case kind == rowLeft:
 			delete(members, id)
 		case kind == rowRemoved:

@@ -44,7 +44,7 @@ func (s *server) restart(origin SnapshotOrigin) {
 	s.Group = NewGroup(Options{
 		GroupName: "g", SnapshotOrigin: origin, TotalSubscriptions: new(atomic.Int64),
 		NewIncarnationID: s.random.Uint32,
-		HasMessages:      func(string) bool { return true },
+		EverHadMessages:  func(string) bool { return true },
 	})
 	s.Configure(rocketmq.LiteGroup{Exclusive: true, Quota: 100})
 	s.Resume(&saved, s.now)
@@ -97,8 +97,8 @@ func (s *server) play(event, id string) (isCall bool) {
 		s.apply(id,
 			SubscriptionChange{Source: ProxyCopy, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "backlog":
-		s.apply(id, pick(s.random, SubscriptionChange{Source: ProxyCopy, Add: x, BacklogAgeByTopic: ages},
-			SubscriptionChange{Source: ProxyCopy, Remove: x, BacklogAgeByTopic: ages}))
+		s.apply(id, pick(s.random, SubscriptionChange{Source: ProxyCopy, Add: x, LateChangeAges: ages},
+			SubscriptionChange{Source: ProxyCopy, Remove: x, LateChangeAges: ages}))
 	case "leave":
 		s.Leave(s.Join(id, s.now))
 	case "time":
@@ -167,7 +167,7 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 		s.play("failover", "")
 		for _, id := range order {
 			s.apply(id,
-				SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, BacklogAgeByTopic: map[string]int64{"x": ages[id]}})
+				SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, LateChangeAges: map[string]int64{"x": ages[id]}})
 		}
 		s.expect(Holding, Lost)
 	}
@@ -176,10 +176,10 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 func TestABacklogUndoesNoLaterChangeAtAnotherProxy(t *testing.T) {
 	s, x, ages := newServer(t, 1), []string{"x"}, map[string]int64{"x": 1000}
 	s.play("subscribe", "a")
-	s.apply("a", SubscriptionChange{Source: ProxyCopy, Remove: x, BacklogAgeByTopic: ages, ProxyCopyID: 2})
+	s.apply("a", SubscriptionChange{Source: ProxyCopy, Remove: x, LateChangeAges: ages, ProxyCopyID: 2})
 	s.expect(Holding)
 	s.play("unsubscribe", "a")
-	s.apply("a", SubscriptionChange{Source: ProxyCopy, Add: x, BacklogAgeByTopic: ages, ProxyCopyID: 2})
+	s.apply("a", SubscriptionChange{Source: ProxyCopy, Add: x, LateChangeAges: ages, ProxyCopyID: 2})
 	s.expect(Absent)
 }
 

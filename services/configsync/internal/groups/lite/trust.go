@@ -13,14 +13,14 @@ import (
 // that no list of the client has renewed.
 const QuietTime = 90_000
 
-// Values of Member.trustedCopyID that are not the id of a proxy's copy.
+// Values of Member.trustedProxyCopyID that are not the id of a proxy's copy.
 const (
 	anyCopy uint64 = 0
 	noCopy  uint64 = math.MaxUint64
 )
 
 func (m *Member) trustsProxyCopy(copyID uint64) bool {
-	return m.trustedCopyID == anyCopy || m.trustedCopyID == copyID
+	return m.trustedProxyCopyID == anyCopy || m.trustedProxyCopyID == copyID
 }
 
 // updateTrustedCopy records, after a change, which proxy's copy of a member's lite topics has seen all removals.
@@ -31,20 +31,20 @@ func (g *Group) updateTrustedCopy(m *Member, c SubscriptionChange, now int64) {
 	case c.ReplacesAll && m.lastRemovalAt > 0:
 		g.markRecentRemoval(m, through, m.lastRemovalAt)
 	case c.ReplacesAll:
-		m.trustedCopyID = through
+		m.trustedProxyCopyID = through
 	case c.Source == Application && len(c.Remove) > 0:
 		if !m.trustsProxyCopy(through) {
 			through = noCopy
 		}
 		g.markRecentRemoval(m, through, now)
-		m.unsubscribedAt = now
+		m.noUnsubscribeAfter = now
 	}
 }
 
 // markRecentRemoval records that a member has lately unsubscribed, and which proxy's copy of its topics is trusted.
 func (g *Group) markRecentRemoval(m *Member, trusted uint64, since int64) {
-	if m.lastRemovalAt == 0 || m.trustedCopyID != trusted {
+	if m.lastRemovalAt == 0 || m.trustedProxyCopyID != trusted {
 		g.changeLog.record(m, rowChanging, encodeTrustedCopy(trusted))
 	}
-	m.lastRemovalAt, m.trustedCopyID = since, trusted
+	m.lastRemovalAt, m.trustedProxyCopyID = since, trusted
 }

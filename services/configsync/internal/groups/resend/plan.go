@@ -23,12 +23,12 @@ var errNoRetryTopic = errdefs.New(errdefs.FailedPrecondition, "NO_RETRY_TOPIC", 
 
 // Consumers is what the coordinator knows of the consumers of a group.
 type Consumers struct {
-	Group         string
-	HasOffsetsIn  map[string]bool // the topics in which the group has an offset
-	Topics        []string        // the same topics without the retry topics
-	AreClassic    bool            // the group reads %RETRY%group
-	ShareQueues   bool            // the group reads %RETRY%group_topic
-	NoRetryReason string          // why the group reads neither topic
+	Group             string
+	HasOffsetsIn      map[string]bool // the topics in which the group has an offset
+	Topics            []string        // the same topics without the retry topics
+	AreClassic        bool            // the group reads %RETRY%group
+	UsePopRetryTopics bool            // the group reads %RETRY%group_topic
+	NoRetryReason     string          // why the group reads neither topic
 	// LiteParent is the topic whose lite topics the group reads, or "".
 	LiteParent string
 
@@ -49,7 +49,7 @@ func (c Consumers) planRetryCopy(who *authz.Caller, r *deadLetter, m *storagev1.
 	if c.NoRetryReason != "" {
 		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group, c.NoRetryReason)
 	}
-	if !c.AreClassic && !c.ShareQueues { // No member is known. Only sharing members' dead letters have this property.
+	if !c.AreClassic && !c.UsePopRetryTopics { // No member is known. Only sharing members' dead letters have this property.
 		c.AreClassic = props[rocketmq.PropertyDeadTopic] == ""
 	}
 	r.Topic = receipt.Retry.Topic(c.Group, origin)
@@ -68,7 +68,7 @@ func (c Consumers) planRetryCopy(who *authz.Caller, r *deadLetter, m *storagev1.
 		r.refuse("it is from the topic %s, which the group does not read", origin)
 	case len(r.GetTopic()) > rocketmq.MaxRetryTopic:
 		r.refuse("the name of its retry topic would have more than %d characters", rocketmq.MaxRetryTopic)
-	case isUnreadable(c.TopicTable.Topic(r.GetTopic())):
+	case isTopicUnreadable(c.TopicTable.Topic(r.GetTopic())):
 		r.refuse("the topic %s may not be read", r.GetTopic())
 	case other != "" && !who.May(authz.See, rights.Group(other)):
 		r.refuse("another group reads %s too, and would get it", r.GetTopic())
@@ -114,7 +114,7 @@ func (c Consumers) groupWithSameRetryTopic(origin string) string {
 	return other
 }
 
-func isUnreadable(t *entry.TopicConfig) bool {
+func isTopicUnreadable(t *entry.TopicConfig) bool {
 	return t != nil && (t.Perm&entry.PermRead == 0 || t.ReadQueues == 0)
 }
 

@@ -84,9 +84,9 @@ func (s *Snapshot) Compare(other *Snapshot) int {
 // IsFromActingMaster reports whether an acting master has taken the snapshot.
 func (s *Snapshot) IsFromActingMaster() bool { return s.TakenAt > s.Version }
 
-// SettlementStamp returns the number by which callers know which of their settlements the snapshot contains. It grows
+// SettledUpToStamp returns the number by which callers know which of their settlements the snapshot contains. It grows
 // with each snapshot of a leader or an acting master.
-func (s *Snapshot) SettlementStamp() int64 { return max(s.Version, s.TakenAt) }
+func (s *Snapshot) SettledUpToStamp() int64 { return max(s.Version, s.TakenAt) }
 
 // IsOfEarlierEpochIn reports whether the snapshot is from an earlier epoch of a log, and not from a divergent master's
 // epoch with the same number. An epoch history drops an epoch without messages. Such an epoch looks like a divergent

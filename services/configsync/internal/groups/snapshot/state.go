@@ -26,9 +26,9 @@ type State struct {
 
 type groupTopic struct{ group, topic string }
 
-// ApplyRecords applies the changes of a snapshot to its base. It returns the state with the times of the old
+// DecodeOnWriterClock applies the changes of a snapshot to its base. It returns the state with the times of the old
 // coordinator's clock, or an empty state and an error. Each subscription gets a copy of the reader.
-func (s *Snapshot) ApplyRecords(reader inflight.Reader) (*State, error) {
+func (s *Snapshot) DecodeOnWriterClock(reader inflight.Reader) (*State, error) {
 	st, all := &State{}, map[groupTopic]*Subscription{}
 	reader.OldFormat = s.format() < Format
 	for record, end := nextRecord(s.Data, 0); end > 0; record, end = nextRecord(s.Data, end) {
@@ -85,14 +85,14 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 // Decode returns the state for a new coordinator, or an empty state and an error. The new coordinator's clock shows
 // now, and wall is the same moment in ms since 1970. With crashed, settlements after the snapshot may be lost.
 func (s *Snapshot) Decode(now, wall int64, crashed bool) (*State, error) {
-	st, err := s.ApplyRecords(inflight.Reader{Now: now, SnapshotAge: wall - s.TakenAt, AfterCrash: crashed})
+	st, err := s.DecodeOnWriterClock(inflight.Reader{Now: now, SnapshotAge: wall - s.TakenAt, AfterCrash: crashed})
 	st.Members = map[string]map[string]*inflight.Member{}
 	for _, x := range st.Subscriptions {
 		if st.Members[x.Group] == nil {
 			st.Members[x.Group] = map[string]*inflight.Member{}
 		}
 		x.reader.Members = st.Members[x.Group]
-		x.reader.Resume()
+		x.reader.RebaseToNow()
 	}
 	return st, err
 }
@@ -122,7 +122,7 @@ func (s *Snapshot) BytesInFormat(highest int32) []byte {
 	if highest = max(highest, 1); int32(s.format()) <= highest {
 		return s.Data
 	}
-	st, _ := s.ApplyRecords(inflight.Reader{}) // After an error, the groups go on from their committed offsets.
+	st, _ := s.DecodeOnWriterClock(inflight.Reader{}) // After an error, the groups go on from their committed offsets.
 	return st.EncodeOldFormat(s, byte(highest))
 }
 

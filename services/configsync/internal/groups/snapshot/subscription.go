@@ -18,8 +18,8 @@ const UnknownCaller = 0
 // Subscription is a group's state in a topic and its retry topics.
 type Subscription struct {
 	Group, Topic string
-	// ProxyAndClientIDs are the proxies and Go clients that serve its ordered queues.
-	ProxyAndClientIDs []uint64
+	// OrderedCallerIDs are the proxies and Go clients that serve its ordered queues.
+	OrderedCallerIDs []uint64
 	// LastRetryLogEnd is where the last retry or dead letter that has finished one of its messages ends in the log.
 	LastRetryLogEnd int64
 	// Queues are sorted by source and id.
@@ -66,8 +66,8 @@ func (s Subscription) append(b []byte, w *inflight.Writer, format byte) []byte {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(w.Now)), uint64(max(s.LastRetryLogEnd, 0)))
 	}
 	if format > 1 {
-		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.ProxyAndClientIDs))), w.Append
-		for _, id := range s.ProxyAndClientIDs {
+		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.OrderedCallerIDs))), w.Append
+		for _, id := range s.OrderedCallerIDs {
 			b = binary.AppendUvarint(b, id)
 		}
 	}
@@ -87,11 +87,11 @@ func (s *Subscription) read(format byte) {
 	if format > 3 {
 		s.LastRetryLogEnd = int64(r.Uvarint(math.MaxInt64))
 	}
-	s.ProxyAndClientIDs = []uint64{UnknownCaller}
+	s.OrderedCallerIDs = []uint64{UnknownCaller}
 	if format > 1 {
-		s.ProxyAndClientIDs = make([]uint64, r.Count())
-		for i := range s.ProxyAndClientIDs {
-			s.ProxyAndClientIDs[i] = r.Uvarint(math.MaxUint64)
+		s.OrderedCallerIDs = make([]uint64, r.Count())
+		for i := range s.OrderedCallerIDs {
+			s.OrderedCallerIDs[i] = r.Uvarint(math.MaxUint64)
 		}
 	}
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {

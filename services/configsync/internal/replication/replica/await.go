@@ -41,7 +41,7 @@ func (r *Confirmer) Await(ctx context.Context, change ChangeKind) error {
 	for _, dataset := range rules[change].datasets {
 		t.versions[dataset] = r.versionSources[dataset].LocalVersion()
 	}
-	r.awaitCountMark.Advance(r.awaitCallCount.Add(1))
+	r.waitsBegun.Advance(r.awaitCallCount.Add(1))
 	_, span := r.opts.Tracer.StartStep(ctx, "wait for peers")
 	defer span.End()
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.timeoutWithin(ctx))

@@ -26,8 +26,8 @@ type ProbeResult struct {
 	Responded, Leading bool
 	// Unreachable says that there is no connection to the peer.
 	Unreachable bool
-	// IsAhead reports whether the response has shown changes that this node still lacks.
-	IsAhead func() bool
+	// HasNewerTables reports whether the response has shown changes that this node still lacks.
+	HasNewerTables func() bool
 }
 
 // Liveness decides how long a new leader waits for a peer. It probes the peers all the time, so that a failover does
@@ -37,9 +37,9 @@ type Liveness struct {
 	probe     func(ctx context.Context, peer string) ProbeResult
 	startedAt time.Time
 
-	mu        sync.Mutex // guards the following
-	peers     map[string]peerState
-	sawLeader bool // This node or a peer has led since this process started.
+	mu            sync.Mutex // guards the following
+	peers         map[string]peerState
+	anyNodeHasLed bool // This node or a peer has led since this process started.
 }
 
 // peerState is what the probes have shown of one peer.
@@ -65,7 +65,7 @@ func (l *Liveness) Run(ctx context.Context, peers []string) {
 func (l *Liveness) RecordLeading() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sawLeader = true
+	l.anyNodeHasLed = true
 }
 
 // RetryWhileAlive calls try until it returns true, the peer is dead, or the timeout has passed.
@@ -115,7 +115,7 @@ func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.D
 		if p.Responded {
 			st.lastGoodProbe, st.respondedAt = p, time.Now()
 		}
-		l.peers[peer], l.sawLeader = st, l.sawLeader || p.Leading
+		l.peers[peer], l.anyNodeHasLed = st, l.anyNodeHasLed || p.Leading
 		l.mu.Unlock()
 	}
 }
@@ -123,7 +123,7 @@ func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.D
 // isDead reports whether a new leader need not wait for a peer.
 func (l *Liveness) isDead(peer string) bool {
 	l.mu.Lock()
-	st, sawLeader := l.peers[peer], l.sawLeader
+	st, sawLeader := l.peers[peer], l.anyNodeHasLed
 	l.mu.Unlock()
 	switch {
 	case !sawLeader:
@@ -132,5 +132,5 @@ func (l *Liveness) isDead(peer string) bool {
 		return true
 	}
 	// A peer that is ahead may be restarting, and its changes would be lost.
-	return st.unreachable && st.lastGoodProbe.Responded && !st.lastGoodProbe.IsAhead()
+	return st.unreachable && st.lastGoodProbe.Responded && !st.lastGoodProbe.HasNewerTables()
 }

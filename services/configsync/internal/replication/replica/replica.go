@@ -69,7 +69,7 @@ type Confirmer struct {
 	versionSources [datasetCount]VersionSource
 
 	awaitCallCount atomic.Int64
-	awaitCountMark *watermark.Mark // It follows awaitCallCount.
+	waitsBegun     *watermark.Mark // It follows awaitCallCount.
 
 	// A fetch of snapshots does not name its caller. peerSnapshotVersion is the highest version that any caller has,
 	// and lastSnapshotFetchMS is the time of the last fetch in milliseconds since 1970.
@@ -89,7 +89,7 @@ type peerDataset struct {
 // New returns a Confirmer that has no sources yet.
 func New(o Options) *Confirmer {
 	return &Confirmer{
-		opts: o, awaitCountMark: watermark.New(0), peerSnapshotVersion: watermark.New(0),
+		opts: o, waitsBegun: watermark.New(0), peerSnapshotVersion: watermark.New(0),
 		peerVersions: map[peerDataset]Version{},
 	}
 }
@@ -99,8 +99,8 @@ func (r *Confirmer) SetVersionSource(dataset Dataset, source VersionSource) {
 	r.versionSources[dataset] = source
 }
 
-// AwaitCountMark grows whenever a change begins to wait. The leader then sends its tables at once.
-func (r *Confirmer) AwaitCountMark() *watermark.Mark { return r.awaitCountMark }
+// WaitsBegun grows whenever a change begins to wait. The leader then sends its tables at once.
+func (r *Confirmer) WaitsBegun() *watermark.Mark { return r.waitsBegun }
 
 // RequiredPeerCount returns how many peers must save a change now, so that it has as many copies as a confirmed send.
 // Only a master's storage knows that number, so all peers are required when the storage has just lost its role.

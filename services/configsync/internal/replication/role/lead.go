@@ -25,7 +25,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	}
 	m.peerPoll.SetSilentPeers(asked)
 	m.refuseChanges(reasonPolling, "wait until the peers have responded, for startWait at most")
-	defer m.endTakeOver()
+	defer m.clearTakingOver()
 	var pulled []peerOffsets
 	broken := slices.DeleteFunc(offsetKinds(), func(k entry.Kind) bool { return m.tables.CheckComplete(k) == nil })
 	var err error
@@ -53,7 +53,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 			m.peerPoll.RetrySilent(ctx, m.opts.Peers, m.newBackoff(), func(ctx context.Context, peer string) bool {
 				return m.adoptLatePeerOffsets(ctx, peer, r)
 			})
-			m.stopWrites()
+			m.drainAndEndEpoch()
 			return nil
 		case m.tables.Fault() != nil:
 			return m.tables.Fault()
@@ -72,7 +72,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	}
 }
 
-func (m *Manager) endTakeOver() {
+func (m *Manager) clearTakingOver() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.takingOver = false
@@ -82,7 +82,7 @@ func (m *Manager) endTakeOver() {
 // too. The epoch of an inherited table counts only if inherited is set, as RocketMQ's controller may have chosen it.
 func (m *Manager) checkSuperseded(r storageclient.Role, inherited bool) error {
 	for _, k := range entry.Kinds() {
-		if later := m.tableEpoch(k); later > r.Epoch && (inherited || !m.tables.HasForeignEpoch(k)) {
+		if later := m.epochOfTable(k); later > r.Epoch && (inherited || !m.tables.HasForeignEpoch(k)) {
 			m.yieldToEpoch(later)
 			return ErrSuperseded.With("kind", k).With("epoch", r.Epoch).With("table_epoch", later)
 		}
@@ -109,7 +109,7 @@ func (m *Manager) lowerForeignEpochs(
 	ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind,
 ) error {
 	for _, k := range kinds {
-		was := m.tableEpoch(k)
+		was := m.epochOfTable(k)
 		if was <= r.Epoch {
 			continue
 		}

@@ -65,7 +65,7 @@ type Follower interface {
 	Follow(ctx context.Context) error
 	// Master is the address of the followed master, or "". Epoch is the highest known epoch.
 	Master() string
-	Epoch() int64
+	HighestKnownEpoch() int64
 }
 
 // StorageQueues gives access to the queues of the node's storage.
@@ -160,7 +160,7 @@ type Manager struct {
 	writeGate    sync.RWMutex                  // Each change under way holds it for reading.
 
 	mu            sync.Mutex // guards the following
-	status        State
+	roleState     State
 	epochEnded    chan struct{} // closed at the end of the epoch; nil while not writable
 	takingOver    bool          // The node is about to lead.
 	promisedEpoch int64         // lowest epoch in which this node may lead
@@ -188,7 +188,7 @@ func New(o Options, s Source, t Tables, p PeerClient, f Follower, epochs Promise
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
 		opts: o, roleSource: s, tables: t, peerClient: p, follower: f, promiseStore: epochs, storageQueues: q,
-		promisedEpoch: epochs.Epoch(), status: State{RefusalReason: reasonStarting},
+		promisedEpoch: epochs.Epoch(), roleState: State{RefusalReason: reasonStarting},
 		peerPoll:  replica.NewPoll(slices.Concat(o.Peers, o.OtherSiteNodes)),
 		leadCount: watermark.New(0), rolePeriod: &rolePeriod{ended: make(chan struct{})},
 	}
@@ -338,10 +338,10 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 
 // State returns the node's current role.
 func (m *Manager) State() State {
-	master, epoch := m.follower.Master(), m.Epoch()
+	master, epoch := m.follower.Master(), m.HighestKnownEpoch()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st, r := m.status, m.roleLocked()
+	st, r := m.roleState, m.roleLocked()
 	// The node stops a moment after its storage, and refuses changes before those under way have ended.
 	st.Writable = m.writeRefusal.Load() == nil
 	st.IsMaster, st.NotMasterErr = r.IsWritableMaster || st.Writable, r.NotMasterErr
@@ -355,14 +355,16 @@ func (m *Manager) State() State {
 // hasEpochBegun reports whether this epoch began before: it has stamped topics or groups. Offsets do not count, as they
 // are joined and reset, and so carry the epoch, before it begins.
 func (m *Manager) hasEpochBegun(epoch int64) bool {
-	return m.tableEpoch(entry.Topics) == epoch || m.tableEpoch(entry.Groups) == epoch
+	return m.epochOfTable(entry.Topics) == epoch || m.epochOfTable(entry.Groups) == epoch
 }
 
-// tableEpoch returns the epoch in a table's version.
-func (m *Manager) tableEpoch(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().Epoch }
+// epochOfTable returns the epoch in a table's version.
+func (m *Manager) epochOfTable(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().Epoch }
 
-// Epoch is the highest epoch that this node knows.
-func (m *Manager) Epoch() int64 { return max(m.MinEpochToFollow(), m.follower.Epoch()) }
+// HighestKnownEpoch is the highest epoch that this node knows.
+func (m *Manager) HighestKnownEpoch() int64 {
+	return max(m.MinEpochToFollow(), m.follower.HighestKnownEpoch())
+}
 
 // MinEpochToFollow is the lowest epoch that this node may follow. Its storage has promised it, or this node has
 // promised it to a peer that is about to lead.
@@ -378,8 +380,8 @@ func (m *Manager) CheckReadable(ctx context.Context) error {
 	forMaster := grpcx.IsForMaster(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.status.Writable && (m.status.RefusalReason == reasonStarting || m.takingOver) {
-		return ErrTakingOver.With("reason", m.status.RefusalReason)
+	if !m.roleState.Writable && (m.roleState.RefusalReason == reasonStarting || m.takingOver) {
+		return ErrTakingOver.With("reason", m.roleState.RefusalReason)
 	}
 	if e := m.writeRefusal.Load(); e != nil && forMaster {
 		return e
@@ -416,14 +418,14 @@ func (m *Manager) LeadingEpoch() (int64, <-chan struct{}, error) {
 	if e := m.writeRefusal.Load(); e != nil {
 		return 0, nil, m.withMasterAddress(e)
 	}
-	return m.status.Epoch, m.epochEnded, nil
+	return m.roleState.Epoch, m.epochEnded, nil
 }
 
 // refuseChanges makes the node refuse changes, with this reason and remedy.
 func (m *Manager) refuseChanges(reason, remedy string) {
 	m.mu.Lock()
-	changed := m.status.RefusalReason != reason
-	m.status.RefusalReason, m.status.Remedy = reason, remedy
+	changed := m.roleState.RefusalReason != reason
+	m.roleState.RefusalReason, m.roleState.Remedy = reason, remedy
 	m.writeRefusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
 	m.mu.Unlock()
 	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // These two are routine.
@@ -439,8 +441,8 @@ func (m *Manager) acceptWrites(epoch int64) bool {
 		return false
 	}
 	m.takingOver = false
-	m.status.Writable, m.status.Epoch, m.status.MasterAddress = true, epoch, m.opts.OwnAddress
-	m.status.RefusalReason, m.status.Remedy = "", ""
+	m.roleState.Writable, m.roleState.Epoch, m.roleState.MasterAddress = true, epoch, m.opts.OwnAddress
+	m.roleState.RefusalReason, m.roleState.Remedy = "", ""
 	m.epochEnded = make(chan struct{})
 	m.writeRefusal.Store(nil)
 	m.liveness.RecordLeading()
@@ -452,10 +454,10 @@ func (m *Manager) acceptWrites(epoch int64) bool {
 // LeadCount grows each time this node begins to lead.
 func (m *Manager) LeadCount() *watermark.Mark { return m.leadCount }
 
-// stopWrites ends the epoch. When it returns, no change is under way.
-func (m *Manager) stopWrites() {
+// drainAndEndEpoch ends the epoch. When it returns, no change is under way.
+func (m *Manager) drainAndEndEpoch() {
 	m.mu.Lock()
-	epoch := m.status.Epoch
+	epoch := m.roleState.Epoch
 	m.mu.Unlock()
 	if r := m.role(); r.IsWritableMaster && r.Epoch == epoch {
 		m.refuseChanges(reasonStopping, "ask again when the node has started")
@@ -465,7 +467,7 @@ func (m *Manager) stopWrites() {
 	m.writeGate.Lock()
 	defer m.writeGate.Unlock()
 	m.mu.Lock()
-	m.status.Writable = false
+	m.roleState.Writable = false
 	close(m.epochEnded)
 	m.epochEnded = nil
 	m.peerPoll.SetSilentPeers(nil)

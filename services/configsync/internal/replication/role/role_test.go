@@ -107,8 +107,8 @@ func (f fakeFollower) Follow(ctx context.Context) error {
 	return nil
 }
 
-func (fakeFollower) Master() string { return "" }
-func (fakeFollower) Epoch() int64   { return 0 }
+func (fakeFollower) Master() string           { return "" }
+func (fakeFollower) HighestKnownEpoch() int64 { return 0 }
 
 // noHistories is the HistoryStore of a node without a storage.
 type noHistories struct{}

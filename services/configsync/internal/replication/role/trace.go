@@ -28,7 +28,7 @@ type takeoverTrace struct {
 // traceTakeover starts the span of a takeover, within the storage's trace of the change of the master if it has one.
 func (m *Manager) traceTakeover(ctx context.Context, r storageclient.Role) *takeoverTrace {
 	t := &takeoverTrace{tracer: m.opts.Tracer, began: time.Now()}
-	ctx, t.span = t.tracer.StartEventAt(tracing.WithParent(ctx, r.HowEpochBegan.GetTraceParent()), t.began,
+	ctx, t.span = t.tracer.StartRareEventAt(tracing.WithParent(ctx, r.HowEpochBegan.GetTraceParent()), t.began,
 		"config sync takeover", attribute.Int64("tandem.epoch", r.Epoch))
 	m.takeoverTraceParent.Store(new(tracing.Parent(ctx)))
 	return t

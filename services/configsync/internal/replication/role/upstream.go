@@ -56,8 +56,8 @@ func (m *Upstream) Master() string {
 	return m.peerSyncer.Master()
 }
 
-// Epoch is the highest epoch that the node knows of.
-func (m *Upstream) Epoch() int64 { return m.peerSyncer.Epoch() }
+// HighestKnownEpoch is the highest epoch that the node knows of.
+func (m *Upstream) HighestKnownEpoch() int64 { return m.peerSyncer.HighestKnownEpoch() }
 
 // SyncNow runs a round of the sync now.
 func (m *Upstream) SyncNow(ctx context.Context) error {

@@ -99,8 +99,8 @@ func increment(m *map[string]int64, key string) {
 
 func reasonLabel(err error) string { return cmp.Or(errdefs.ReasonOf(err), "UNKNOWN") }
 
-// RegisterCounter registers a counter by table and label. The function `of` supplies its values.
-func RegisterCounter(
+// RegisterTableCounter registers a counter by table and label. The function `of` supplies its values.
+func RegisterTableCounter(
 	meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64,
 ) {
 	set := instrument.New(meter)
@@ -144,9 +144,9 @@ func (s *Syncer) registerMetrics(meter metric.Meter) {
 	if meter == nil {
 		return
 	}
-	RegisterCounter(meter, s.opts.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
+	RegisterTableCounter(meter, s.opts.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return s.State(k).RoundsByResult })
-	RegisterCounter(meter, s.opts.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
+	RegisterTableCounter(meter, s.opts.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
 		func(k entry.Kind) map[string]int64 { return s.State(k).RefusedByReason })
 	_, err := meter.Float64ObservableGauge("tandem.configsync.sync.age", metric.WithUnit("s"),
 		metric.WithDescription("Time since the last answer that was taken."),

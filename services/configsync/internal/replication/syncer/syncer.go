@@ -69,14 +69,14 @@ type Syncer struct {
 	tableStates    map[entry.Kind]*tableState
 	transferTracer transferTracer
 
-	followedEpoch atomic.Int64 // highest epoch of a master that was followed
+	maxFollowedEpoch atomic.Int64 // highest epoch of a master that was followed
 
 	mu           sync.Mutex // guards the following
 	masterAddr   string
 	session      *session  // nil without a master
 	masterLostAt time.Time // when the master of the last session was lost
-	// silentSince has, by peer, the start of the first probe since the peer's last response.
-	silentSince map[string]time.Time
+	// silentSinceByPeer has, by peer, the start of the first probe since the peer's last response.
+	silentSinceByPeer map[string]time.Time
 }
 
 // New makes a syncer.
@@ -91,7 +91,7 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 		o.UpstreamSiteNodes = func() []string { return nil }
 	}
 	s := &Syncer{
-		opts: o, tables: t, dial: dial, tableStates: map[entry.Kind]*tableState{}, silentSince: map[string]time.Time{},
+		opts: o, tables: t, dial: dial, tableStates: map[entry.Kind]*tableState{}, silentSinceByPeer: map[string]time.Time{},
 		transferTracer: transferTracer{tracer: o.Tracer},
 	}
 	for _, k := range entry.Kinds() {
@@ -147,7 +147,7 @@ func (s *Syncer) followMaster(ctx context.Context, addr string, a PeerStatus) er
 		}
 	}
 	s.opts.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
-	s.followedEpoch.Store(max(s.followedEpoch.Load(), a.Epoch))
+	s.maxFollowedEpoch.Store(max(s.maxFollowedEpoch.Load(), a.Epoch))
 	s.setSession(addr, se)
 	defer s.setSession("", nil)
 	err = se.run(ctx)
@@ -163,7 +163,7 @@ func (s *Syncer) setSession(master string, se *session) {
 	defer s.mu.Unlock()
 	s.masterLostAt = s.lastContact()
 	s.masterAddr, s.session = master, se
-	delete(s.silentSince, master)
+	delete(s.silentSinceByPeer, master)
 }
 
 // LastMasterContact returns when this node last had a master: now while its master responds, the zero time if it never
@@ -180,7 +180,7 @@ func (s *Syncer) lastContact() time.Time {
 	if s.session == nil {
 		return s.masterLostAt
 	}
-	if since, silent := s.silentSince[s.masterAddr]; silent {
+	if since, silent := s.silentSinceByPeer[s.masterAddr]; silent {
 		return since
 	}
 	return time.Now()
@@ -190,8 +190,8 @@ func (s *Syncer) lastContact() time.Time {
 func (s *Syncer) recordProbeStart(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, silent := s.silentSince[addr]; !silent {
-		s.silentSince[addr] = time.Now()
+	if _, silent := s.silentSinceByPeer[addr]; !silent {
+		s.silentSinceByPeer[addr] = time.Now()
 	}
 }
 
@@ -203,7 +203,7 @@ func (s *Syncer) recordProbeResponse(addr string) {
 	if addr == s.masterAddr && time.Since(s.lastContact()) >= longSilence {
 		s.session.roundWanted.Send()
 	}
-	delete(s.silentSince, addr)
+	delete(s.silentSinceByPeer, addr)
 }
 
 // Master returns the address of the master that is followed, or "".
@@ -230,7 +230,7 @@ func (s *Syncer) FollowedEpoch() int64 {
 	if s.Master() == "" {
 		return 0
 	}
-	return s.followedEpoch.Load()
+	return s.maxFollowedEpoch.Load()
 }
 
 // SyncNow runs a round now and returns when it is over; ErrNoMaster without a master.
@@ -286,12 +286,14 @@ func (s *Syncer) AskStatus(ctx context.Context, addr string, takingOver bool) (P
 	return a, nil
 }
 
-// Epoch is the highest epoch that this node knows of.
-func (s *Syncer) Epoch() int64 { return max(s.opts.MinEpochToFollow(), s.followedEpoch.Load()) }
+// HighestKnownEpoch is the highest epoch that this node knows of.
+func (s *Syncer) HighestKnownEpoch() int64 {
+	return max(s.opts.MinEpochToFollow(), s.maxFollowedEpoch.Load())
+}
 
 // checkEpoch refuses the answers of an epoch that is over.
 func (s *Syncer) checkEpoch(epoch int64) error {
-	if known := s.Epoch(); epoch < known {
+	if known := s.HighestKnownEpoch(); epoch < known {
 		return ErrStaleEpoch.With("epoch", epoch).With("known", known)
 	}
 	return nil
@@ -300,7 +302,7 @@ func (s *Syncer) checkEpoch(epoch int64) error {
 // identity returns how this node identifies itself in a request.
 func (s *Syncer) identity(anyRole bool) *configsyncv1.Caller {
 	return &configsyncv1.Caller{
-		Cluster: s.opts.Cluster, BrokerName: s.opts.BrokerName, NodeId: s.opts.NodeID, Epoch: s.Epoch(), AnyRole: anyRole, Address: s.opts.OwnAddress,
+		Cluster: s.opts.Cluster, BrokerName: s.opts.BrokerName, NodeId: s.opts.NodeID, Epoch: s.HighestKnownEpoch(), AnyRole: anyRole, Address: s.opts.OwnAddress,
 		LogId: s.opts.LogID.Get(),
 	}
 }

@@ -54,7 +54,7 @@ func (t Tracer) RecordFullSync(ctx context.Context, copies []Transfer) {
 	}
 	first := slices.MinFunc(copies, func(a, b Transfer) int { return a.Began.Compare(b.Began) })
 	last := slices.MaxFunc(copies, func(a, b Transfer) int { return a.Ended.Compare(b.Ended) })
-	ctx, span := t.StartEventAt(ctx, first.Began, "full config sync", tracing.Server(first.MasterAddr)...)
+	ctx, span := t.StartRareEventAt(ctx, first.Began, "full config sync", tracing.Server(first.MasterAddr)...)
 	var bytes int
 	var err error
 	for _, c := range copies {

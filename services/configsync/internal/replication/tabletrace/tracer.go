@@ -48,8 +48,8 @@ func (t Tracer) StartStepAt(
 	return tracing.StartStep(ctx, t.tracer, name, t.spanOptions(began, about)...)
 }
 
-// StartEventAt is tracing.StartEvent for an event that began at a given time.
-func (t Tracer) StartEventAt(
+// StartRareEventAt is tracing.StartEvent for an event that began at a given time.
+func (t Tracer) StartRareEventAt(
 	ctx context.Context, began time.Time, name string, about ...attribute.KeyValue,
 ) (context.Context, trace.Span) {
 	return tracing.StartEvent(ctx, t.tracer, name, t.spanOptions(began, about)...)

@@ -35,12 +35,12 @@ type finishedRequest struct {
 func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	authz.From(ctx).Checks() // checkCommitWithRights checks each commit.
+	authz.From(ctx).Checks() // authorizeAndPrepareCommit checks each commit.
 	finished := make(chan finishedRequest, streamWindow)
 	var readErr error
 	go func() {
 		defer close(finished)
-		readErr = s.readCommits(ctx, stream, finished)
+		readErr = s.receiveAndCommit(ctx, stream, finished)
 	}()
 	answer := &configsyncv1.CommitStreamResponse{}
 	for d := range finished {
@@ -57,8 +57,8 @@ func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.Comm
 	return readErr
 }
 
-// readCommits returns nil when the client has closed its side.
-func (s *Service) readCommits(
+// receiveAndCommit returns nil when the client has closed its side.
+func (s *Service) receiveAndCommit(
 	ctx context.Context,
 	stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse],
 	finished chan<- finishedRequest,
@@ -82,7 +82,7 @@ func (s *Service) readCommits(
 			return errdefs.Invalid("offsets", "%d offsets, not up to %d", n, maxBatch).With("sequence", next)
 		}
 		d := finishedRequest{sequence: next}
-		isLite := slices.ContainsFunc(req.GetOffsets(), inLiteTopic)
+		isLite := slices.ContainsFunc(req.GetOffsets(), isLiteOffset)
 		if d.failures, err = withExpiryPaused(ctx, s, isLite, (*Service).commitValidOffsets, req); err != nil {
 			return err
 		}
@@ -109,12 +109,12 @@ func withTruncatedNames(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOf
 	return short
 }
 
-// checkCommitWithRights checks the caller's rights, then the commit. A denial names a field, so the stream goes on.
-func (s *Service) checkCommitWithRights(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
+// authorizeAndPrepareCommit checks the caller's rights, then the commit. A denial names a field, so the stream goes on.
+func (s *Service) authorizeAndPrepareCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	who := authz.From(ctx)
 	err := cmp.Or(who.Check(rights.Sub, rights.Group(o.GetGroup())), who.Check(rights.Sub, rights.Topic(o.GetTopic())))
 	if err == nil {
-		return s.checkCommit(ctx, o)
+		return s.prepareCommit(ctx, o)
 	}
 	if errors.Is(err, rights.ErrDenied) {
 		err = errdefs.As(err).WithField("offsets")
@@ -141,7 +141,7 @@ func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.Comm
 	}
 	cs := make([]table.Commit, 0, len(req.GetOffsets()))
 	for _, o := range req.GetOffsets() {
-		c, err := s.checkCommitWithRights(ctx, o)
+		c, err := s.authorizeAndPrepareCommit(ctx, o)
 		if err == nil {
 			err = s.checkNotBeforeReset(c)
 		}

@@ -42,7 +42,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	bytes := 0
 	rows := &lagRowBuilder{
 		service: s, boundsCache: storageclient.NewBoundsCache(s.queues), waitingRetries: &waitingRetryCache{storage: s.queues, onlyGroup: req.GetGroup()},
-		liteRows: s.newLiteRowBuilder(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
+		liteRows: s.newLiteRowBuilder(req.GetLiteTopic(), req.GetFresh()), backlogView: req.GetIncludeUncommitted(),
 		classicOffsetKeys: s.classicOffsetKeys(req),
 	}
 	added := slices.AppendSeq(rows.liteRows.offsetKeys(req.GetGroup()), maps.Keys(rows.classicOffsetKeys))
@@ -124,7 +124,7 @@ type lagRowBuilder struct {
 	boundsCache       *storageclient.BoundsCache
 	waitingRetries    *waitingRetryCache
 	liteRows          *liteRowBuilder
-	unreadOnly        bool            // Only what consumers still have to read is listed.
+	backlogView       bool            // Only what consumers still have to read is listed.
 	classicOffsetKeys map[string]bool // see classicOffsetKeys
 }
 
@@ -168,16 +168,16 @@ func (s *Service) isGroupOrTopicDeleted(group, topic string, offsets *entry.Offs
 }
 
 // queueLags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage
-// knows them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers
+// knows them. A queue that the storage does not have yet is an empty one. With backlogView the list is what consumers
 // have before them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of
 // no concern. The retries that wait for the topic, which may be nil, count for its queue 0.
 func (r *lagRowBuilder) queueLags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds,
 	waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
-	s, unreadOnly := r.service, r.unreadOnly
+	s, unreadOnly := r.service, r.backlogView
 	deleted, config := s.isGroupOrTopicDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
-	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
+	hasRetries := isClassicRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
 	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.classicOffsetKeys[entry.OffsetKey(topic, group)]
 	if unreadOnly && (deleted || !offsets.HasAnyOffset() && !needsNoOffset) {
 		return nil

@@ -23,7 +23,7 @@ import (
 // countTimeout leaves a scrape the time for the queues while the storage builds its index of waiting messages.
 const countTimeout = measureTimeout / 2
 
-func isRetryTopic(topic, group string) bool {
+func isClassicRetryTopic(topic, group string) bool {
 	name, ok := strings.CutPrefix(topic, rocketmq.RetryPrefix)
 	return ok && name == group
 }
@@ -95,7 +95,7 @@ type waitingRetryCache struct {
 // retriesOf returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends
 // of the topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
 func (c *waitingRetryCache) retriesOf(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
-	if c.storage == nil || !isRetryTopic(topic, group) {
+	if c.storage == nil || !isClassicRetryTopic(topic, group) {
 		return nil
 	}
 	if !c.isLoaded {

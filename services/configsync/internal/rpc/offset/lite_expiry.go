@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 )
 
-func inLiteTopic(o *configsyncv1.ConsumerOffset) bool { return table.IsLiteTopicQueue(o.GetTopic()) }
+func isLiteOffset(o *configsyncv1.ConsumerOffset) bool { return table.IsLiteTopicQueue(o.GetTopic()) }
 
 // withExpiryPaused calls write, which checks offsets at the storage and then writes them. With isLite, no expiry comes
 // between the two, as the offsets would then hide the first messages that the lite topic gets after its expiry. write

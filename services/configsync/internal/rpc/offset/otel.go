@@ -93,11 +93,11 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache
 	var all []topicLag
 	rows := &lagRowBuilder{
 		service: s, boundsCache: ends, waitingRetries: &waitingRetryCache{storage: s.queues},
-		liteRows: lite, unreadOnly: true,
+		liteRows: lite, backlogView: true,
 	}
 	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !lite.isGroupBound(topic, group) && (!offsets.HasAnyOffset() && !isRetryTopic(topic, group) ||
+		if !lite.isGroupBound(topic, group) && (!offsets.HasAnyOffset() && !isClassicRetryTopic(topic, group) ||
 			s.isGroupOrTopicDeleted(group, topic, offsets)) {
 			continue
 		}

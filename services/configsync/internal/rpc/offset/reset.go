@@ -44,17 +44,17 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 		return nil, err
 	}
 	resp := &configsyncv1.ResetResponse{Offsets: saved.moves}
-	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
-		resp.UnconfirmedPeers = s.Coordinator.ApplyAndReplicateReset(ctx, saved.resets[0], saved.resetEpoch)
+	if len(saved.savedResets) > 0 && s.queues != nil { // all were saved in one change
+		resp.UnconfirmedPeers = s.Coordinator.ApplyAndReplicateReset(ctx, saved.savedResets[0], saved.resetEpoch)
 	}
 	return resp, nil
 }
 
 // resetResult is what a reset has done.
 type resetResult struct {
-	moves      []*configsyncv1.ResetOffset
-	resets     []table.Reset // none after a dry run
-	resetEpoch uint32
+	moves       []*configsyncv1.ResetOffset
+	savedResets []table.Reset // none after a dry run
+	resetEpoch  uint32
 }
 
 // resetTopic resets a group in the queues of a topic, or in one lite topic.
@@ -90,7 +90,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	if err := s.deletions.ClearGroupMarker(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
-	out.resets = rs
+	out.savedResets = rs
 	out.resetEpoch, err = s.saveResets(ctx, rs)
 	return out, err
 }

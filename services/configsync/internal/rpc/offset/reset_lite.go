@@ -87,7 +87,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	if req.GetDryRun() || len(rs) == 0 {
 		return out, nil
 	}
-	out.resets = rs
+	out.savedResets = rs
 	out.resetEpoch, err = s.saveResets(ctx, rs)
 	return out, err
 }

@@ -146,14 +146,14 @@ var errWasReset = errdefs.New(errdefs.FailedPrecondition, "OFFSET_WAS_RESET", "t
 
 // Commit implements OffsetService.
 func (s *Service) Commit(ctx context.Context, req *configsyncv1.CommitRequest) (*configsyncv1.CommitResponse, error) {
-	return withExpiryPaused(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
+	return withExpiryPaused(ctx, s, isLiteOffset(req.GetOffset()), (*Service).commitOne, req)
 }
 
 func (s *Service) commitOne(
 	ctx context.Context, req *configsyncv1.CommitRequest,
 ) (*configsyncv1.CommitResponse, error) {
 	offsets := [...]*configsyncv1.ConsumerOffset{req.GetOffset()}
-	cs, err := s.checkCommits(ctx, offsets[:], "offset")
+	cs, err := s.prepareCommits(ctx, offsets[:], "offset")
 	if err != nil {
 		return nil, err
 	}
@@ -179,18 +179,18 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	case isActingMaster && !req.GetLower():
 		return s.commitAsActingMaster(ctx, req)
 	}
-	return withExpiryPaused(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
+	return withExpiryPaused(ctx, s, slices.ContainsFunc(req.GetOffsets(), isLiteOffset), (*Service).commitBatch, req)
 }
 
-// checkCommits checks the offsets of a request, and returns them as commits. field names them in an error.
-func (s *Service) checkCommits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
+// prepareCommits checks the offsets of a request, and returns them as commits. field names them in an error.
+func (s *Service) prepareCommits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err // A slave refuses before it asks the storage.
 	}
 	cs := make([]table.Commit, len(offsets))
 	for i, o := range offsets {
 		var err error
-		if cs[i], err = s.checkCommit(ctx, o); err != nil {
+		if cs[i], err = s.prepareCommit(ctx, o); err != nil {
 			return nil, withFieldPath(field, i, err)
 		}
 	}
@@ -209,8 +209,8 @@ func withFieldPath(field string, i int, err error) error {
 	return e.WithField(field + "." + e.Field)
 }
 
-// checkCommit checks one offset.
-func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
+// prepareCommit checks one offset.
+func (s *Service) prepareCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	c := commitOf(o)
 	if err := c.Validate(); err != nil {
 		return c, err

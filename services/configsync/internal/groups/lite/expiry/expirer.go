@@ -89,7 +89,7 @@ func (e *Expirer) ApplyUpTo(
 		// Any lite topic may have expired. An offset that is older than a removed record is of no use anyway, as
 		// retention has also removed the messages before it.
 		if removed {
-			queues = liteQueuesOf(e.offsets())
+			queues = liteQueuesWithOffsets(e.offsets())
 		}
 		if removed && len(queues) > 0 {
 			e.Log.Warn("retention has removed expiries that the offsets of this node have missed; "+
@@ -124,8 +124,8 @@ func (e *Expirer) readExpiryRecords(
 	return queues, next, resp.GetStatus() == storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL, nil
 }
 
-// liteQueuesOf returns the queues of the lite topics in which a table has offsets.
-func liteQueuesOf(t *table.Table) (queues []string) {
+// liteQueuesWithOffsets returns the queues of the lite topics in which a table has offsets.
+func liteQueuesWithOffsets(t *table.Table) (queues []string) {
 	for row := range t.ScanPrefix(rocketmq.LiteQueuePrefix, "") {
 		queue, _, _ := entry.SplitOffsetKey(row.Key)
 		if _, _, isLite := rocketmq.SplitLiteQueue(queue); isLite {

@@ -12,7 +12,7 @@ import (
 // of a lite topic, as they would hide its messages. An expiry that the local table has not applied yet is left to
 // ApplyUpTo.
 func (e *Expirer) WithoutExpiredOffsets(ctx context.Context, imported *table.Table) (*table.Table, error) {
-	queues := liteQueuesOf(imported)
+	queues := liteQueuesWithOffsets(imported)
 	if len(queues) == 0 {
 		return imported, nil
 	}
