@@ -25,7 +25,7 @@ type Role interface {
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// HighestKnownEpoch is the highest epoch that the node knows of.
 	HighestKnownEpoch() int64
-	// Promise returns once Epoch has reached the epoch of a peer that is about to lead.
+	// Promise returns once HighestKnownEpoch has reached the epoch of a peer that is about to lead.
 	Promise(ctx context.Context, peer string, epoch int64) error
 }
 

@@ -45,7 +45,8 @@ func (r *rig) checkRebuilt() {
 	slices.SortFunc(live.Subscriptions, func(a, b snapshot.Subscription) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 	})
-	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().DecodeOnWriterClock(inflight.Reader{})
+	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().
+		DecodeOnWriterClock(inflight.Reader{})
 	r.must(err)
 	got, want := rebuilt.EncodeOldFormat(head, 3), live.EncodeOldFormat(head, 3)
 	r.check(bytes.Equal(got, want), "the file gives\n%x, but the session has\n%x", got, want)

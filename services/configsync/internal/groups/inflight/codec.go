@@ -137,7 +137,7 @@ func (w *Writer) appendMember(b []byte, m *Member) []byte {
 }
 
 // Reader reads the queues of one subscription: first all that one Writer wrote, in that order. After Finish the queues
-// are as they were at the writer, with the times of its clock. Resume then hands them to a new coordinator. Errors are
+// are as they were at the writer, with the times of its clock. RebaseToNow fits them to a new coordinator. Errors are
 // in the packed reader.
 type Reader struct {
 	*packed.Reader
@@ -147,7 +147,7 @@ type Reader struct {
 	Now, SnapshotAge int64 // SnapshotAge is the time since the snapshot
 	// AfterCrash says that the snapshot may not be the last state of its coordinator.
 	AfterCrash bool
-	// Members holds the group's members by id; Resume adds to them.
+	// Members holds the group's members by id; RebaseToNow adds to them.
 	Members map[string]*Member
 
 	queues          map[*Queue]bool

@@ -31,7 +31,7 @@ func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 	return b
 }
 
-// ReadFormat1 reads a queue that release 2 wrote. Finish and Resume have nothing to add to it.
+// ReadFormat1 reads a queue that release 2 wrote. Finish and RebaseToNow have nothing to add to it.
 func (r *Reader) ReadFormat1() Queue {
 	q := Queue{}
 	r.readHeader(&q)

@@ -8,8 +8,8 @@ import (
 // rebasedDeadline converts the time that was left at the snapshot to a deadline on the new clock.
 func (r *Reader) rebasedDeadline(left int64) int64 { return r.Now + max(0, left-max(r.SnapshotAge, 0)) }
 
-// RebaseToNow is called after Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at
-// the snapshot, to the clock that shows Now. The leases go to their members, the oldest first.
+// RebaseToNow is called after Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt
+// at the snapshot, to the clock that shows Now. The leases go to their members, the oldest first.
 func (r *Reader) RebaseToNow() {
 	for q := range r.queues {
 		q.blockedUntil = r.rebasedDeadline(q.blockedUntil - r.WrittenAt)

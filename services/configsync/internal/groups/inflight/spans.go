@@ -6,8 +6,8 @@ type UnfinishedRange struct {
 	Failures int32
 }
 
-// AttemptedRanges returns the open offsets before the first that was never sent, for consumers that know only a committed
-// offset. These go on at next. A message that was never sent may not have passed the group's filter yet.
+// AttemptedRanges returns the open offsets before the first that was never sent, for consumers that know only a
+// committed offset. These go on at next. A message that was never sent may not have passed the group's filter yet.
 func (q *Queue) AttemptedRanges() (spans []UnfinishedRange, next int64) {
 	for i := range q.openEntries {
 		e := &q.openEntries[i]

@@ -41,7 +41,7 @@ type subscription struct {
 // unknownTime stands for a time that the coordinator does not know. Each known time counts as later.
 const unknownTime = math.MinInt64 / 2
 
-// InheritedReplicatedChanges reports whether the record has inherited all safe changes, so no proxy needs to repeat them.
+// InheritedReplicatedChanges reports whether the record has inherited all safe changes, so no proxy need repeat them.
 func (m *Member) InheritedReplicatedChanges() bool { return m.inheritedReplicatedChanges }
 
 // Touch records that the member is making a call.

@@ -167,7 +167,9 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 		s.play("failover", "")
 		for _, id := range order {
 			s.apply(id,
-				SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, LateChangeAges: map[string]int64{"x": ages[id]}})
+				SubscriptionChange{
+					Source: ProxyCopy, Add: []string{"x"}, LateChangeAges: map[string]int64{"x": ages[id]},
+				})
 		}
 		s.expect(Holding, Lost)
 	}

@@ -49,7 +49,8 @@ func (c Consumers) planRetryCopy(who *authz.Caller, r *deadLetter, m *storagev1.
 	if c.NoRetryReason != "" {
 		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group, c.NoRetryReason)
 	}
-	if !c.AreClassic && !c.UsePopRetryTopics { // No member is known. Only sharing members' dead letters have this property.
+	if !c.AreClassic && !c.UsePopRetryTopics {
+		// No member is known. Only sharing members' dead letters have this property.
 		c.AreClassic = props[rocketmq.PropertyDeadTopic] == ""
 	}
 	r.Topic = receipt.Retry.Topic(c.Group, origin)

@@ -25,7 +25,8 @@ func (f *Follower) LowerOffsets(k entry.Kind) int { return int(f.kinds[k].lowerO
 
 // registerMetrics registers the metrics of the tables' progress and of the lower offsets.
 func (f *Follower) registerMetrics(meter metric.Meter) {
-	syncer.RegisterTableCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
+	syncer.RegisterTableCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds",
+		"Answers of the RocketMQ master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return f.State(k).RoundsByResult })
 	syncer.RegisterTableCounter(meter, f.o.Log, "tandem.configsync.legacy.refused",
 		"What was not taken of the RocketMQ master, by reason.", "reason",

@@ -123,10 +123,10 @@ func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.D
 // isDead reports whether a new leader need not wait for a peer.
 func (l *Liveness) isDead(peer string) bool {
 	l.mu.Lock()
-	st, sawLeader := l.peers[peer], l.anyNodeHasLed
+	st, anyNodeHasLed := l.peers[peer], l.anyNodeHasLed
 	l.mu.Unlock()
 	switch {
-	case !sawLeader:
+	case !anyNodeHasLed:
 		return false // The group is starting, and this node's tables may have any age.
 	case time.Since(cmp.Or(st.respondedAt, l.startedAt)) >= max(l.timeout, 2*probeInterval):
 		return true

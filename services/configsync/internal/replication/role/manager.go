@@ -63,7 +63,7 @@ type PeerClient interface {
 // Follower keeps the tables of a slave until ctx ends.
 type Follower interface {
 	Follow(ctx context.Context) error
-	// Master is the address of the followed master, or "". Epoch is the highest known epoch.
+	// Master is the address of the followed master, or "".
 	Master() string
 	HighestKnownEpoch() int64
 }

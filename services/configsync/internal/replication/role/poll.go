@@ -75,7 +75,9 @@ func (m *Manager) probe(ctx context.Context, peer string) replica.ProbeResult {
 		}
 		return false
 	}
-	return replica.ProbeResult{Responded: p.Responded, Leading: p.Leading, Unreachable: p.Unreachable, HasNewerTables: isAhead}
+	return replica.ProbeResult{
+		Responded: p.Responded, Leading: p.Leading, Unreachable: p.Unreachable, HasNewerTables: isAhead,
+	}
 }
 
 // mergePeerTables joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If

@@ -144,9 +144,11 @@ func (s *Syncer) registerMetrics(meter metric.Meter) {
 	if meter == nil {
 		return
 	}
-	RegisterTableCounter(meter, s.opts.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
+	RegisterTableCounter(meter, s.opts.Log, "tandem.configsync.sync.rounds",
+		"Answers of the master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return s.State(k).RoundsByResult })
-	RegisterTableCounter(meter, s.opts.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
+	RegisterTableCounter(meter, s.opts.Log, "tandem.configsync.sync.refused",
+		"Answers that were not taken, by reason.", "reason",
 		func(k entry.Kind) map[string]int64 { return s.State(k).RefusedByReason })
 	_, err := meter.Float64ObservableGauge("tandem.configsync.sync.age", metric.WithUnit("s"),
 		metric.WithDescription("Time since the last answer that was taken."),

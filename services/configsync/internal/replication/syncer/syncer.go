@@ -91,8 +91,8 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 		o.UpstreamSiteNodes = func() []string { return nil }
 	}
 	s := &Syncer{
-		opts: o, tables: t, dial: dial, tableStates: map[entry.Kind]*tableState{}, silentSinceByPeer: map[string]time.Time{},
-		transferTracer: transferTracer{tracer: o.Tracer},
+		opts: o, tables: t, dial: dial, tableStates: map[entry.Kind]*tableState{},
+		silentSinceByPeer: map[string]time.Time{}, transferTracer: transferTracer{tracer: o.Tracer},
 	}
 	for _, k := range entry.Kinds() {
 		s.tableStates[k] = &tableState{}
@@ -302,7 +302,7 @@ func (s *Syncer) checkEpoch(epoch int64) error {
 // identity returns how this node identifies itself in a request.
 func (s *Syncer) identity(anyRole bool) *configsyncv1.Caller {
 	return &configsyncv1.Caller{
-		Cluster: s.opts.Cluster, BrokerName: s.opts.BrokerName, NodeId: s.opts.NodeID, Epoch: s.HighestKnownEpoch(), AnyRole: anyRole, Address: s.opts.OwnAddress,
-		LogId: s.opts.LogID.Get(),
+		Cluster: s.opts.Cluster, BrokerName: s.opts.BrokerName, NodeId: s.opts.NodeID, Epoch: s.HighestKnownEpoch(),
+		AnyRole: anyRole, Address: s.opts.OwnAddress, LogId: s.opts.LogID.Get(),
 	}
 }

@@ -175,11 +175,11 @@ func (r *lagRowBuilder) queueLags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds,
 	waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
-	s, unreadOnly := r.service, r.backlogView
+	s, backlogView := r.service, r.backlogView
 	deleted, config := s.isGroupOrTopicDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isClassicRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
 	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.classicOffsetKeys[entry.OffsetKey(topic, group)]
-	if unreadOnly && (deleted || !offsets.HasAnyOffset() && !needsNoOffset) {
+	if backlogView && (deleted || !offsets.HasAnyOffset() && !needsNoOffset) {
 		return nil
 	}
 	if needsNoOffset {
@@ -204,17 +204,17 @@ func (r *lagRowBuilder) queueLags(
 		if l.GetLag() == 0 && l.GetRetries() == nil && !offsets.HasAnyOffset() {
 			return
 		}
-		if !unreadOnly || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
+		if !backlogView || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
 			all = append(all, l)
 		}
 	}
 	for at := range offsets.All() {
-		if _, stored := bounds[at.Queue]; at.Offset != entry.NoOffset || unreadOnly && stored {
+		if _, stored := bounds[at.Queue]; at.Offset != entry.NoOffset || backlogView && stored {
 			add(at)
 		}
 	}
 	for id := range bounds {
-		if _, known := offsets.Get(id); unreadOnly && !known {
+		if _, known := offsets.Get(id); backlogView && !known {
 			add(entry.QueueOffset{Queue: id, Offset: entry.NoOffset})
 		}
 	}

@@ -183,7 +183,9 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 }
 
 // prepareCommits checks the offsets of a request, and returns them as commits. field names them in an error.
-func (s *Service) prepareCommits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
+func (s *Service) prepareCommits(
+	ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string,
+) ([]table.Commit, error) {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err // A slave refuses before it asks the storage.
 	}
