@@ -77,7 +77,9 @@ func (w *world) promote(to int, dark bool) {
 			n.role.set(storageclient.Role{Epoch: w.epoch})
 		}
 	}
-	w.nodes[to].role.set(storageclient.Role{IsWritableMaster: true, Epoch: w.epoch, HistoryIfMaster: w.lineage, LogID: 7})
+	w.nodes[to].role.set(storageclient.Role{
+		IsWritableMaster: true, Epoch: w.epoch, HistoryIfMaster: w.lineage, LogID: 7,
+	})
 }
 
 // simNode is a node with its disk; its processes come and go.

@@ -232,7 +232,7 @@ func (s *SyncService) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerSt
 }
 
 // needsLogEnd reports whether a caller must keep a table behind its copy of the log. A consumer offset passes a failed
-// message once its retry is stored, and neither confirmations nor held offsets cover a follower outside the peers.
+// message once its retry is stored, and neither confirmations nor retry holds cover a follower outside the peers.
 func (s *SyncService) needsLogEnd(c *configsyncv1.Caller, k entry.Kind) bool {
 	return k == entry.ConsumerOffsets && s.FetchLogEnd != nil && !c.GetAnyRole() && !s.peers.IsPeer(c.GetAddress())
 }

@@ -127,13 +127,14 @@ type upgradeSurvey struct {
 
 	mu                 sync.Mutex // guards the following
 	askedAddrs         map[string]bool
-	notUpgraded        map[string]bool             // the names of the processes that are not upgraded
-	newestProxyReports map[string]*clusterv1.Proxy // the newest report of each proxy
+	notUpgraded        map[string]bool // the names of the processes that are not upgraded
+	newestProxyReports map[string]*clusterv1.Proxy
 }
 
 func (g *LiteUpgradeGate) newSurvey() *upgradeSurvey {
 	return &upgradeSurvey{
-		gate: g, askedAddrs: map[string]bool{}, notUpgraded: map[string]bool{}, newestProxyReports: map[string]*clusterv1.Proxy{},
+		gate: g, askedAddrs: map[string]bool{}, notUpgraded: map[string]bool{},
+		newestProxyReports: map[string]*clusterv1.Proxy{},
 	}
 }
 

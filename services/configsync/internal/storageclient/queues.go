@@ -149,11 +149,11 @@ func (q *Client) CheckNotBeyondEnd(ctx context.Context, topic string, queue int3
 	}
 }
 
-// boundsCacheTTL is the age up to which Bounds does not ask the storage.
+// boundsCacheTTL is the age up to which RecentQueueBounds does not ask the storage.
 const boundsCacheTTL = 100 * time.Millisecond
 
-// RecentQueueBounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not
-// answer.
+// RecentQueueBounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage
+// does not answer.
 func (q *Client) RecentQueueBounds(ctx context.Context, topic string, queue int32) Bounds {
 	q.mu.Lock()
 	b, fresh := q.cachedBounds[topic][queue], time.Since(q.boundsFetchedAt[topic]) < boundsCacheTTL

@@ -41,7 +41,7 @@ func (e BoundsByTopic) add(queues []*storagev1.Queue) {
 	}
 }
 
-// LogState is the state of a master's log.
+// LogState says how far a master has written and replicated its commit log, and how many slaves its puts wait for.
 type LogState struct {
 	FirstOffset, ReadableOffset int64 // offsets of the log, in bytes
 	RequiredAcks, InSyncSlaves  int32 // numbers of slaves
@@ -55,7 +55,7 @@ type LogState struct {
 	DispatchedOffset int64
 }
 
-// LogState asks for the state of the log.
+// LogState asks the storage for the offsets of its commit log and for the progress of its slaves.
 func (q *Client) LogState(ctx context.Context) (LogState, error) {
 	st, err := q.adminClient.Status(ctx, &storagev1.StatusRequest{})
 	marks, witness := st.GetWatermarks(), st.GetFailover().GetWitness()

@@ -21,7 +21,9 @@ type QueueWatcher interface {
 }
 
 // FollowQueueBounds implements ConsumeClient.
-func (c consumeClient) FollowQueueBounds(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error {
+func (c consumeClient) FollowQueueBounds(
+	ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher,
+) error {
 	inProcess := func(addr string) func(context.Context) error {
 		storage := storageAt(c.network, addr)
 		if storage == nil {

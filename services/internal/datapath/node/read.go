@@ -22,8 +22,8 @@ type ConsumeClient interface {
 	// ReadAtOnce is Read for a caller that must not wait. It returns false unless the records are in the memory of this
 	// process, as they were read ahead or the storage is here.
 	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, bool)
-	// FollowQueueBounds reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin for each
-	// storage that it tries.
+	// FollowQueueBounds reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin
+	// for each storage that it tries.
 	FollowQueueBounds(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error
 	// ReadUnbuffered is Read without reading ahead, for a caller that may not go on where the answer ends.
 	ReadUnbuffered(
@@ -46,7 +46,7 @@ type InProcessReader interface {
 	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
 	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) ReadResult
-	// FollowQueueBounds is one try of ConsumeClient.Follow.
+	// FollowQueueBounds is one try of ConsumeClient.FollowQueueBounds.
 	FollowQueueBounds(ctx context.Context, f QueueWatcher) error
 }
 

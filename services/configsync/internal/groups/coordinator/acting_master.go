@@ -81,7 +81,8 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 		}
 	}
 	status := &configsyncv1.StandIn{
-		NodeId: c.opts.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset, Linked: role.UpstreamStorageAddr != "",
+		NodeId: c.opts.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset,
+		Linked:    role.UpstreamStorageAddr != "",
 		CurrentAt: timestamppb.New(time.UnixMilli(c.snapshotFile.Latest().Version)),
 	}
 	if am, isActing := c.currentSessionOwner().(*actingMaster); isActing {

@@ -88,7 +88,8 @@ func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	if terms := rocketmq.LiteGroupOf(config.Attributes); first == 0 || terms.Parent != parent || terms.Wildcard {
 		return false
 	}
-	for key, offsets := range s.opts.Tables.Snapshot(entry.ConsumerOffsets).ScanGroupOffsets(entry.OffsetKey(topic, "")) {
+	for key, offsets := range s.opts.Tables.Snapshot(entry.ConsumerOffsets).
+		ScanGroupOffsets(entry.OffsetKey(topic, "")) {
 		_, other, _ := entry.SplitOffsetKey(key)
 		at, _ := offsets.Get(0)
 		if at.Offset >= first &&

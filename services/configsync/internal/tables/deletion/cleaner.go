@@ -38,7 +38,7 @@ type Cleaner struct {
 	Log         *slog.Logger
 
 	offsetTracker, topicTracker changeTracker
-	// idleSinceByTopicGroup has the deleted topics that may have offsets, and for each group there since when it is idle.
+	// idleSinceByTopicGroup has the deleted topics that may have offsets, and since when each group is idle there.
 	idleSinceByTopicGroup map[string]map[string]time.Time
 }
 

@@ -68,8 +68,8 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	return out, nil
 }
 
-// upsertImportedConfigs adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and
-// removes none.
+// upsertImportedConfigs adds or overwrites each entry of an imported table of topics or groups. It adds forbidden
+// topics, and removes none.
 func (r *Registry) upsertImportedConfigs(own, in *table.Table) (*table.Table, table.MergeReport, error) {
 	var report table.MergeReport
 	e := own.Edit(r.epoch.Load(), r.nowMS())

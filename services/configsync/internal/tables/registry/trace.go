@@ -39,7 +39,7 @@ func (c *commitBuffer) recordCaller(ctx context.Context, first table.Commit) {
 	}
 }
 
-// labelOrDropTracedCallers records what a change has made of a table. A change without an effect has no save to show.
+// labelOrDropTracedCallers gives the first caller a changed key. A change without an effect has no save to trace.
 func (c *queuedChange) labelOrDropTracedCallers(before, after *table.Table) {
 	if after == before {
 		c.tracedCallers = nil

@@ -30,7 +30,7 @@ type OffsetSource struct {
 	Table *Table
 	Limit OffsetLimit
 	// MayLackRetries says that the present log may lack retries that the master of that epoch has stored, so the table's
-	// held offsets are limits too.
+	// retry holds are limits too.
 	MayLackRetries bool
 	// HasForeignEpoch says that the table's state version may be an epoch of RocketMQ's controller.
 	HasForeignEpoch bool

@@ -14,7 +14,7 @@ import (
 // the offsets that it is about. FORMAT.md lists the internal offsets.
 type InternalOffsetKey struct{ topic, group string }
 
-// RetryHoldKey is where a group goes on at another master, because a retry of a later message is on no slave yet.
+// RetryHoldKey names a retry hold: where a group goes on at another master, as no slave has a later message's retry.
 func RetryHoldKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.Held + group}
 }
@@ -85,8 +85,8 @@ func (t *Table) ScanGroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets
 	return NonInternalOffsets(t.ScanPrefix(prefix, ""))
 }
 
-// NonInternalOffsets returns the offsets of consumer groups among some entries, by their keys. It leaves out the internal
-// offsets.
+// NonInternalOffsets returns the offsets of consumer groups among some entries, by their keys. It leaves out the
+// internal offsets.
 func NonInternalOffsets(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 	return func(yield func(string, *entry.Offsets) bool) {
 		for e := range entries {
@@ -131,13 +131,13 @@ func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 	return b.Table(t.Version(), t.VersionForm(), t.UnknownFields()), nil
 }
 
-// IsRetryHold reports whether an entry is a held offset that has not been released.
+// IsRetryHold reports whether an entry is a retry hold that has not been released.
 func (e Entry) IsRetryHold() bool {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).HasAnyOffset()
 }
 
-// RetryHoldRemovals returns the resets that release all held offsets.
+// RetryHoldRemovals returns the resets that release all retry holds.
 func (t *Table) RetryHoldRemovals() (all []Reset) {
 	for e := range t.Ascend("") {
 		if e.IsRetryHold() {
@@ -147,14 +147,14 @@ func (t *Table) RetryHoldRemovals() (all []Reset) {
 	return all
 }
 
-// retryHold returns the held offset of a queue of the entry with this key.
+// retryHold returns the retry hold of a queue of the entry with this key.
 func (t *Table) retryHold(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
 	hold, ok := t.InternalOffsets(RetryHoldKey(topic, group)).Get(queue)
 	return hold.Offset, ok && hold.Offset != entry.NoOffset
 }
 
-// WithoutRetryHolds returns a table of consumer offsets whose held offsets are released. It counts no reset, so the
+// WithoutRetryHolds returns a table of consumer offsets whose retry holds are released. It counts no reset, so the
 // result is only for an export.
 func (t *Table) WithoutRetryHolds() *Table {
 	e := t.Edit(t.version.Epoch, t.version.Timestamp)

@@ -185,6 +185,7 @@ func TestASlaveKeepsNoOffsetThatItHadAheadOverAnExpiry(t *testing.T) {
 		got, _, err = table.ApplyMasterDelta(got, w.offsets.FullDelta(), table.ApplyOptions{})
 	}
 	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.AppliedLiteExpiries() != 1 {
-		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.AppliedLiteExpiries(), kept, err)
+		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)",
+			got.AppliedLiteExpiries(), kept, err)
 	}
 }

@@ -112,7 +112,8 @@ type RemoteQueueData struct {
 
 // RemoteQueues returns the topic's queues in other broker groups, sorted by the groups' names.
 func (t *TopicConfig) RemoteQueues() (all []RemoteQueueData) {
-	if raw := GetRawField(t.UnknownFields, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
+	if raw := GetRawField(t.UnknownFields, rocketmq.FieldElsewhere); raw == "" ||
+		json.Unmarshal([]byte(raw), &all) != nil {
 		return nil
 	}
 	return all
