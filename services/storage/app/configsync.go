@@ -54,7 +54,7 @@ func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	if r.Address == "" || r.Reason == configlink.ReasonTableNotUsed && a.cfg.Master.Legacy && !master {
 		return nil
 	}
-	standIn := a.configLink.ActingMaster()
+	standIn := a.configLink.ActingMasterInfo()
 	return &storagev1.ConfigSyncStatus{
 		Address: r.Address, Reason: r.Reason, Remedy: r.Remedy, StandsIn: standIn != nil, StandsInSince: standIn.GetSince(),
 		Behind: a.configLink.NeedsPeerTablesToLead(),

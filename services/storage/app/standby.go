@@ -88,7 +88,7 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 		Passive:    site.Elsewhere, Fenced: site.FencesLog(history),
 		Copies: site.FollowsOtherSite(history, site.Standby),
 	}
-	if s := st.Succession; st.Writable && s != nil {
+	if s := st.HowEpochBegan; st.Writable && s != nil {
 		out.Switched = site.Joined && s.Lossless && !s.SameNode &&
 			epochs.GenerationOf(s.PreviousEpoch) == site.Generation-1
 	}

@@ -112,7 +112,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
 	out.ArchivedPast, out.PastFailure = a.archivedRange.Current(), a.missingArchiveFailure()
 	out.UnreachedPeers = st.UnreachedPeers
-	if s := st.Succession; st.Writable && s != nil {
+	if s := st.HowEpochBegan; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
 			PreviousEpoch: s.PreviousEpoch, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.MasterChangeTraceParent(),
 		}
@@ -192,7 +192,7 @@ func (a *app) upstream(u mastership.UpstreamLink) *storagev1.UpstreamStatus {
 	raw := a.slave.Status()
 	out := &storagev1.UpstreamStatus{
 		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.ReadableEnd,
-		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.ConnectCount, DroppedBytes: u.DiscardedLogBytes,
+		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.ConnectCount, DroppedBytes: u.BytesDroppedForGood,
 		LastReceive: stamp(raw.LastReceive), ConnectedAt: stamp(raw.ConnectedAt),
 	}
 	if out.Reason == "" && raw.Reason != "" && !raw.Connected {

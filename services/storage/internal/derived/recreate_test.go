@@ -208,7 +208,7 @@ func TestATruncationBringsTheDeletedTopicBack(t *testing.T) {
 			n.put("T", 10, 30) // beyond the places at which the queue had begun again
 			n.want(7, 30)
 			n.reopen()
-			if got := n.q.Lookup("T", 0).Recreated(); got != 0 {
+			if got := n.q.Lookup("T", 0).RecreatedAtLogOffset(); got != 0 {
 				t.Errorf("still recreated at %d", got)
 			}
 		})
@@ -256,7 +256,7 @@ func TestABrokenListOfRecreatedQueuesIsBuiltAnew(t *testing.T) {
 	check(t, durable.WriteFile(n.fsys, "/s/tandem/recreated", []byte("rot")))
 	n.open()
 	n.want(0, 3)
-	if got := n.q.Lookup("T", 0).Recreated(); got != at {
+	if got := n.q.Lookup("T", 0).RecreatedAtLogOffset(); got != at {
 		t.Errorf("recreated at %d, want %d", got, at)
 	}
 }

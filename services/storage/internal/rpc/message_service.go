@@ -27,8 +27,8 @@ import (
 
 // Store carries out puts and reads.
 type Store interface {
-	// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
-	Prepare(topic string) func(context.Context)
+	// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+	TopicCreatorIfMissing(topic string) func(context.Context)
 	Begin(ctx context.Context, m *store.Message, w store.Wait) (store.Pending, error)
 	Finish(ctx context.Context, p *store.Pending) (store.Result, error)
 	BeginBatch(ctx context.Context, ms []store.Message, w store.Wait) (store.Pending, error)

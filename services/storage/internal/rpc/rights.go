@@ -124,7 +124,7 @@ func (s *MessageServer) prepareFor(who *authz.Caller) func(string) func(context.
 		if !who.May(rights.Pub, rights.Topic(topic)) {
 			return nil
 		}
-		return s.store.Prepare(topic)
+		return s.store.TopicCreatorIfMissing(topic)
 	}
 }
 

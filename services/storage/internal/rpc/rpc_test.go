@@ -33,7 +33,7 @@ type recorder struct {
 	queues []store.QueueInfo
 }
 
-func (r *recorder) Prepare(topic string) func(context.Context) {
+func (r *recorder) TopicCreatorIfMissing(topic string) func(context.Context) {
 	if topic == "new" {
 		return func(context.Context) {}
 	}

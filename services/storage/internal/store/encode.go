@@ -100,7 +100,7 @@ func (g *putGroup) chooseQueue(p *Put) (int32, error) {
 	if s.queues.Batched(m.Topic) {
 		return 0, ErrBatchTopic.With("topic", m.Topic)
 	}
-	if !known && s.topics.Prepare(m.Topic) != nil {
+	if !known && s.topics.TopicCreatorIfMissing(m.Topic) != nil {
 		if p.Wait.NonBlocking {
 			return 0, ErrWouldWait
 		}
@@ -112,7 +112,7 @@ func (g *putGroup) chooseQueue(p *Put) (int32, error) {
 	}
 	queueID, err := s.queueFor(ctx, m)
 	if err != nil {
-		if p.Wait.NonBlocking && (errors.Is(err, context.Canceled) || s.topics.Prepare(m.Topic) != nil) {
+		if p.Wait.NonBlocking && (errors.Is(err, context.Canceled) || s.topics.TopicCreatorIfMissing(m.Topic) != nil) {
 			err = ErrWouldWait
 		}
 		return 0, err

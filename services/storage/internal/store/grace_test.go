@@ -15,7 +15,9 @@ type closingTopics struct {
 
 var errReadOnly = errors.New("the topic takes no puts")
 
-func (c *closingTopics) GraceQueue(_ string, queueID int32) (int32, bool) { return queueID, c.closed }
+func (c *closingTopics) QueueForOldRoute(_ string, queueID int32) (int32, bool) {
+	return queueID, c.closed
+}
 
 func (c *closingTopics) WriteQueues(context.Context, string) (int, error) {
 	c.closed = true

@@ -27,7 +27,7 @@ func groupTime() time.Time { return time.UnixMilli(1_700_000_000_000) }
 // oneNewTopic is a table in which the topic "new" has to be created.
 type oneNewTopic struct{ store.Topics }
 
-func (oneNewTopic) Prepare(topic string) func(context.Context) {
+func (oneNewTopic) TopicCreatorIfMissing(topic string) func(context.Context) {
 	if topic == "new" {
 		return func(context.Context) {}
 	}

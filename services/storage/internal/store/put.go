@@ -105,12 +105,12 @@ func (s *Store) Begin(ctx context.Context, m *Message, w Wait) (Pending, error) 
 	return g.beginOne(Put{Context: ctx, Messages: g.message[:], Wait: w})
 }
 
-// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
-func (s *Store) Prepare(topic string) func(context.Context) {
+// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+func (s *Store) TopicCreatorIfMissing(topic string) func(context.Context) {
 	if record.CheckTopic(topic) != nil || rocketmq.IsInternalTopic(topic) {
 		return nil
 	}
-	return s.topics.Prepare(topic)
+	return s.topics.TopicCreatorIfMissing(topic)
 }
 
 // checkWait checks what a caller asks to wait for.
@@ -142,7 +142,7 @@ func (s *Store) graceQueue(m *Message) (int32, bool) {
 	if !m.Routed {
 		return 0, false
 	}
-	return s.topics.GraceQueue(m.Topic, m.QueueID)
+	return s.topics.QueueForOldRoute(m.Topic, m.QueueID)
 }
 
 func (s *Store) writeQueue(ctx context.Context, m *Message) (int32, error) {

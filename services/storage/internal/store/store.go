@@ -74,14 +74,14 @@ type Queues interface {
 type Topics interface {
 	// WriteQueues is how many queues of the topic take puts, from 0 on. For a topic that is to be created first it waits.
 	WriteQueues(ctx context.Context, topic string) (int, error)
-	// GraceQueue returns the queue for a put that follows the topic's old route; false: that route does not hold.
-	GraceQueue(topic string, queueID int32) (int32, bool)
+	// QueueForOldRoute returns the queue for a put that follows the topic's old route; false: that route does not hold.
+	QueueForOldRoute(topic string, queueID int32) (int32, bool)
 	// ReadQueues returns how many queues of a topic are read; 0 if that is not known.
 	ReadQueues(topic string) int32
 	// ReadableQueue returns queueID, or another queue if that one is not read.
 	ReadableQueue(topic string, queueID int32) int32
-	// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
-	Prepare(topic string) func(context.Context)
+	// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+	TopicCreatorIfMissing(topic string) func(context.Context)
 	// CheckRead returns nil when the queue may be read.
 	CheckRead(topic string, queueID int32) error
 }

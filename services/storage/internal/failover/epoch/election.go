@@ -237,7 +237,7 @@ func (e *Elector) awaitsRestoredPeer(s LocalState) bool {
 // highestEpoch returns the highest epoch number that this node, a peer, the witness or a refused slave knows of.
 func (e *Elector) highestEpoch(s LocalState) int64 {
 	known := HighestKnownEpoch(s.Lineage, e.RespondingPeers(s))
-	return max(known, e.witnessRecord(s).Epoch.Number, s.Site.EpochFloor(), s.UnlistedSlaveEpoch)
+	return max(known, e.witnessRecord(s).Epoch.Number, s.Site.EpochFloor(), s.RefusedSlaveEpoch)
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.

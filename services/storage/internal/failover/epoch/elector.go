@@ -59,8 +59,8 @@ type LocalState struct {
 	UpstreamReadable int64
 	// Site says which site may have a master.
 	Site Site
-	// UnlistedSlaveEpoch is the highest epoch number for which the node has refused a slave that is no peer.
-	UnlistedSlaveEpoch int64
+	// RefusedSlaveEpoch is the highest epoch number for which the node has refused a slave that is no peer.
+	RefusedSlaveEpoch int64
 	// Stopping says that the process is about to end.
 	Stopping bool
 	// ConfigSync is the state of the config sync node beside this storage.

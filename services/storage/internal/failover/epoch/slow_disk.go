@@ -64,7 +64,7 @@ func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
 	contested := slices.ContainsFunc(e.RespondingPeers(s), func(h PeerState) bool {
 		return other(h.HighestEpoch()) || h.Ballot.CandidateEpoch >= e.lastCandidacyEpoch.Number
 	})
-	if e.lastCandidacyEpoch.Number > max(s.Lineage.HighestEpoch().Number, s.UnlistedSlaveEpoch) && !contested &&
+	if e.lastCandidacyEpoch.Number > max(s.Lineage.HighestEpoch().Number, s.RefusedSlaveEpoch) && !contested &&
 		!other(e.witnessRecord(s).Epoch) {
 		return e.lastCandidacyEpoch
 	}

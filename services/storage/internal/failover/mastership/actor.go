@@ -98,7 +98,7 @@ func (m *Manager) handleActorMessage(in actorMessage) (err error) {
 	case *takeOverCall:
 		in.election, err = m.takeOver(in.masterEpoch, in.caller)
 	case siteCall:
-		err = m.sites.handleSiteCall(in, m.putHold != nil)
+		err = m.sites.decideGeneration(in, m.putHold != nil)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
@@ -133,7 +133,7 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 		next.SyncFlush = m.opts.SyncFlush || in.on
 		return m.saveLineage(next)
 	case *handshakeStateQuery:
-		*in = handshakeStateQuery{lineage: m.lineage, downstreamIDs: m.downstreamIDs(), pathToMaster: m.lastPathToMaster}
+		*in = handshakeStateQuery{lineage: m.lineage, downstreamIDs: m.downstreamIDs(), pathToMaster: m.lastNodeIDsToMaster}
 	case promiseLearned:
 		next.Promised = in.epochKey
 		return m.saveLineage(next)
@@ -143,7 +143,7 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 			return m.saveLineage(epoch.AfterLogReset(next))
 		}
 	case linkStarted:
-		m.cleanStop, m.lastPathToMaster = false, in.pathToMaster
+		m.cleanStop, m.lastNodeIDsToMaster = false, in.pathToMaster
 		m.setUpstreamPath(in.pathToMaster)
 		in.nextLineage.Membership = m.lineage.Membership // a tick may have changed it since the task asked
 		in.nextLineage.SyncFlush = m.opts.SyncFlush
@@ -198,7 +198,7 @@ func (m *Manager) stopTask(reason error) {
 
 // setUpstreamPath records the node ids from the upstream to the master. above is nil without an upstream.
 func (m *Manager) setUpstreamPath(above []int64) {
-	m.pathToMaster = append([]int64{m.opts.NodeID}, above...)
+	m.nodeIDsToMaster = append([]int64{m.opts.NodeID}, above...)
 	m.updateState(func(s *State) {
 		s.upstreamID = epoch.None
 		if len(above) > 0 {

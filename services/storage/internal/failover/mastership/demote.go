@@ -16,7 +16,7 @@ type DemoteResult struct {
 // Demote durably makes a master a slave: it refuses new puts, waits briefly for pending ones, and ends the links. It
 // also cancels an unfinished promotion. With ha.failover a slave takes over if one can.
 func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
-	if successor := m.handOver(ctx); successor != "" && !m.State().leadsLastEpoch {
+	if successor := m.handOver(ctx); successor != "" && !m.State().isCurrentMaster {
 		return DemoteResult{End: m.log.End(), Successor: successor}, nil
 	}
 	m.awaitGroupCoordinator(ctx)

@@ -98,7 +98,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	var wg sync.WaitGroup
-	joined := m.peers.NotifyWhenMember(ctx, !f.unlisted || m.sites.isConfiguredRemote(r.Address), r.Address, r.NodeID,
+	joined := m.peers.PeerJoinedSignal(ctx, !f.unlisted || m.sites.isConfiguredRemote(r.Address), r.Address, r.NodeID,
 		peerPollInterval)
 	wg.Go(func() {
 		select {
@@ -133,10 +133,10 @@ func (m *Manager) admitFollower(
 	a, down := epoch.DecideFollow(epoch.UpstreamState{
 		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
 		Writable: m.writable, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		MaxFrame: m.opts.MaxFrameBytes, PathToMaster: m.pathToMaster, TailComparison: tail,
+		MaxFrame: m.opts.MaxFrameBytes, PathToMaster: m.nodeIDsToMaster, TailComparison: tail,
 	}, r)
 	if m.slaveNeedsHigherEpoch(f, r, a) {
-		m.updateState(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
+		m.updateState(func(s *State) { s.refusedSlaveEpoch = max(s.refusedSlaveEpoch, r.HighestEpoch().Number) })
 		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
 		down = down ||
 			m.writable && m.opts.AutoFailover && m.lineage.EpochHasMajority && m.opts.Pair == nil && m.sites.isConfiguredRemote(r.Address)

@@ -108,7 +108,7 @@ func (m *Manager) awaitGroupCoordinator(ctx context.Context) {
 
 // askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
 func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
-	if len(successors) == 0 || !m.State().leadsLastEpoch {
+	if len(successors) == 0 || !m.State().isCurrentMaster {
 		return ""
 	}
 	ctx, span := tracing.StartEvent(ctx, m.opts.Tracer, "hand over", trace.WithAttributes(m.opts.nodeAttribute()))
@@ -117,7 +117,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 	defer cancel()
 	begun := time.Now()
 	for _, peer := range successors {
-		if !m.State().leadsLastEpoch || ctx.Err() != nil {
+		if !m.State().isCurrentMaster || ctx.Err() != nil {
 			break
 		}
 		addr := m.opts.Peers[peer]

@@ -22,12 +22,12 @@ func (m *Manager) electorInput() epoch.LocalState {
 	self := epoch.LocalState{
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), UpstreamID: s.upstreamID,
 		Stopping:     s.stopping || m.opts.IsStopping(),
-		Writable:     s.leadsLastEpoch && s.Lineage.WasWritable, // a step-down is saved before puts end
-		TooFewInSync: s.leadsLastEpoch && m.slaveLinks.InSync() < m.opts.RequiredSlaves,
+		Writable:     s.isCurrentMaster && s.Lineage.WasWritable, // a step-down is saved before puts end
+		TooFewInSync: s.isCurrentMaster && m.slaveLinks.InSync() < m.opts.RequiredSlaves,
 		ConfigSync:   m.opts.ConfigSyncState(), UpstreamReadable: s.Upstream.ReadableEnd, Site: s.site.Site,
-		UnlistedSlaveEpoch: s.unlistedSlaveEpoch, ReadableEnd: m.log.Readable().Load(),
+		RefusedSlaveEpoch: s.refusedSlaveEpoch, ReadableEnd: m.log.Readable().Load(),
 	}
-	if s.leadsLastEpoch && m.opts.Pair != nil {
+	if s.isCurrentMaster && m.opts.Pair != nil {
 		self.AckedEnd, self.FlushedEnd = m.opts.Pair.Acks.Reported(), m.log.Flushed().Load()
 	}
 	return self
@@ -105,13 +105,13 @@ const minFreeSpace = 64 << 10
 // diskHealth returns the state of the disk. On a full disk, a master still serves from its preallocated file, but a
 // slave could save no promise.
 func (m *Manager) diskHealth() (d epoch.DiskHealth) {
-	if d.Full, d.Busy, d.FinishedWritesEnd = m.log.Health(); !d.Full && !m.State().leadsLastEpoch {
+	if d.Full, d.Busy, d.FinishedWritesEnd = m.log.Health(); !d.Full && !m.State().isCurrentMaster {
 		free, err := m.opts.FS.FreeSpace(m.opts.Root)
 		d.Full = err == nil && free < minFreeSpace
 		d.NearlyFull = m.opts.DiskNearlyFull != nil && m.opts.DiskNearlyFull()
 	}
 	p, _ := m.PairStatus()
-	if st := m.State(); p.ConfirmsAlone || st.leadsLastEpoch && st.Lineage.SyncFlush { // Puts wait for the flush.
+	if st := m.State(); p.ConfirmsAlone || st.isCurrentMaster && st.Lineage.SyncFlush { // Puts wait for the flush.
 		d.FinishedWritesEnd = m.log.Flushed().Load()
 		d.Busy = d.Busy || d.FinishedWritesEnd < m.log.End()
 	}
@@ -140,7 +140,7 @@ func (m *Manager) runPeerHeartbeats(ctx context.Context, peer int) {
 		h, err := m.peers.Promise(call, addr, m.promiseRequest(epochs.Key{}))
 		cancel()
 		if err = cmp.Or(err, m.peers.validateAnswer(h)); err == nil {
-			m.peers.SeenNodeIDs.Store(h.NodeID, true)
+			m.peers.RespondedIDs.Store(h.NodeID, true)
 			m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObservePeerAnswer(s, peer, sent, h) })
 			m.publishServingState()
 		} else {

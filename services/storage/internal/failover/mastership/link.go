@@ -21,8 +21,8 @@ type UpstreamLink struct {
 	CannotReachSlave bool
 	// ConnectCount counts the links since the start.
 	ConnectCount int64
-	// DiscardedLogBytes counts the bytes removed from the log since the start and not kept.
-	DiscardedLogBytes int64
+	// BytesDroppedForGood counts the bytes removed from the log since the start and not kept.
+	BytesDroppedForGood int64
 	// MissedRange is the last range that this node has missed since its start, or the zero value.
 	MissedRange MissedLogRange
 }

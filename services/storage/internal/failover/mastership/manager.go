@@ -52,8 +52,8 @@ type Manager struct {
 	appendGate sync.RWMutex // held for reading during an append
 	putRefusal atomic.Pointer[errdefs.Error]
 	epochID    atomic.Uint64
-	// plannedTakeoverAt is when this node last became the master in a planned change. It is nil if it never has.
-	plannedTakeoverAt atomic.Pointer[time.Time]
+	// lastHandoverToSelfAt is when this node last became the master in a planned change. It is nil if it never has.
+	lastHandoverToSelfAt atomic.Pointer[time.Time]
 
 	mu          sync.Mutex // guards the following three; never held while waiting
 	state       State
@@ -65,23 +65,23 @@ type Manager struct {
 	tracedLinkFailures map[string]bool // owned by the task; see isNewLinkOutcome
 
 	// Owned by the actor.
-	lineage            epoch.Lineage
-	lastLedEpoch       epochs.Key // the last epoch of which this node is known to have been master
-	writable           bool
-	writableFromOffset int64 // end of the log when this process last began to accept writes
-	cleanStop          bool  // the last stop was clean, and nothing has happened since
-	roleTask           *roleTask
-	pathToMaster       []int64 // node ids from this node to the master, while there is a link
-	lastPathToMaster   []int64 // node ids from the last upstream to the master
-	followers          map[int64]*follower
-	putHold            *putHold   // puts are held back though the node is a writable master
-	promotion          *promotion // a promotion that is under way
-	election           *election
-	masterChangeSpan   trace.Span // the span of the running election or promotion, or nil
-	knownMaster        knownMaster
-	voteRefusalLog     repeatLogLimiter
-	soloWarning        loglevel.FailureTracker
-	lastPairStatus     epoch.PairStatus // the pair's status at the last tick
+	lineage             epoch.Lineage
+	lastLedEpoch        epochs.Key // the last epoch of which this node is known to have been master
+	writable            bool
+	writableFromOffset  int64 // end of the log when this process last began to accept writes
+	cleanStop           bool  // the last stop was clean, and nothing has happened since
+	roleTask            *roleTask
+	nodeIDsToMaster     []int64 // node ids from this node to the master, while there is a link
+	lastNodeIDsToMaster []int64 // node ids from the last upstream to the master
+	followers           map[int64]*follower
+	putHold             *putHold   // puts are held back though the node is a writable master
+	promotion           *promotion // a promotion that is under way
+	election            *election
+	masterChangeSpan    trace.Span // the span of the running election or promotion, or nil
+	knownMaster         knownMaster
+	voteRefusalLog      repeatLogLimiter
+	soloModeLog         loglevel.FailureTracker
+	lastPairStatus      epoch.PairStatus // the pair's status at the last tick
 }
 
 // Open reads the lineage, and saves in it how the last run ended, so that a second crash cannot hide the first. The log

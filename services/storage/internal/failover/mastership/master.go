@@ -41,7 +41,7 @@ func (m *Manager) pollForNewerMaster(ctx context.Context) {
 	defer t.Stop()
 	for ctx.Err() == nil {
 		_ = m.callActor(ctx, peersPolled{m.sites.peerSetSendingClaim().Poll(ctx)}) // After a failure, the next poll tries again.
-		if !m.State().leadsLastEpoch {
+		if !m.State().isCurrentMaster {
 			return
 		}
 		select {

@@ -105,7 +105,7 @@ type Options struct {
 	Meter      metric.Meter
 	Tracer     trace.Tracer // If it is nil, no spans are made.
 
-	neverConfirmsAlone bool // RefuseWithoutReplicas as it was configured
+	configForbidsSolo bool // RefuseWithoutReplicas as it was configured
 }
 
 func (o Options) withDefaults() Options {
@@ -114,7 +114,7 @@ func (o Options) withDefaults() Options {
 	o.MaxFrameBytes = cmp.Or(o.MaxFrameBytes, 256<<10)
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
-	o.neverConfirmsAlone, o.RefuseWithoutReplicas = o.RefuseWithoutReplicas, o.RefuseWithoutReplicas || o.AutoFailover
+	o.configForbidsSolo, o.RefuseWithoutReplicas = o.RefuseWithoutReplicas, o.RefuseWithoutReplicas || o.AutoFailover
 	if o.MasterRole == epoch.RoleUnset {
 		o.MasterRole = o.defaultMasterRole()
 	}
@@ -165,7 +165,7 @@ func (o Options) newPeerSet(p Peers) peerSet {
 		timeout = min(timeout, o.electorConfig().RoundTimeout())
 	}
 	return peerSet{
-		Peers: p, Addresses: o.Peers, Timeout: timeout, SeenNodeIDs: new(sync.Map),
+		Peers: p, Addresses: o.Peers, Timeout: timeout, RespondedIDs: new(sync.Map),
 		BaseRequest: epoch.PromiseRequest{
 			Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, RequiredSlaves: o.requiredAcks(),
 		},
@@ -194,7 +194,7 @@ func (o Options) electorConfig() epoch.ElectorConfig {
 		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}
 	if o.Pair != nil {
-		f.WitnessAddress, f.NeverConfirmAlone = o.Pair.WitnessAddress, o.neverConfirmsAlone
+		f.WitnessAddress, f.NeverConfirmAlone = o.Pair.WitnessAddress, o.configForbidsSolo
 	}
 	return f
 }

@@ -120,12 +120,12 @@ func (m *Manager) logSoloChanges() {
 	was := m.lastPairStatus
 	m.lastPairStatus, _ = m.PairStatus()
 	if !m.writable || !m.lastPairStatus.ConfirmsAlone {
-		m.soloWarning.Worked()
+		m.soloModeLog.Worked()
 	}
 	switch is := m.lastPairStatus; {
 	case !m.writable:
 	case is.ConfirmsAlone:
-		m.slog.Log(context.Background(), m.soloWarning.FailedWithWarnDelay(m.peerAbsenceGrace(0), ""), "confirms alone",
+		m.slog.Log(context.Background(), m.soloModeLog.FailedWithWarnDelay(m.peerAbsenceGrace(0), ""), "confirms alone",
 			"remedy", "bring the slave back: until then messages have one copy")
 	case was.ConfirmsAlone:
 		m.slog.Info("waits for its slave again")
@@ -218,9 +218,9 @@ func (m *Manager) leadFactsWithWitness(state epoch.LeadFacts) epoch.LeadFacts {
 func (m *Manager) awaitMasterGoesSolo(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, soloWait)
 	defer cancel()
-	for !m.State().leadsLastEpoch {
+	for !m.State().isCurrentMaster {
 		h, err := m.peers.Promise(ctx, m.opts.Peers[0], m.promiseRequest(epochs.Key{}))
-		if err != nil || !h.WritableMaster || h.Ballot.ConfirmsAlone || m.opts.neverConfirmsAlone ||
+		if err != nil || !h.WritableMaster || h.Ballot.ConfirmsAlone || m.opts.configForbidsSolo ||
 			!backoff.Sleep(ctx, soloPollPause) {
 			return
 		}

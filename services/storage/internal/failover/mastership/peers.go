@@ -22,8 +22,8 @@ type peerSet struct {
 	BaseRequest epoch.PromiseRequest
 	// Timeout bounds each call.
 	Timeout time.Duration
-	// SeenNodeIDs has the node ids of the peers that have responded.
-	SeenNodeIDs *sync.Map
+	// RespondedIDs has the node ids of the peers that have responded.
+	RespondedIDs *sync.Map
 	// CheckSameLog returns an error for the answer of a node with the log of another group. It may be nil.
 	CheckSameLog func(epoch.PeerState) error
 }
@@ -93,8 +93,8 @@ func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerSt
 			continue
 		}
 		ids = append(ids, h.NodeID)
-		if s.SeenNodeIDs != nil {
-			s.SeenNodeIDs.Store(h.NodeID, true)
+		if s.RespondedIDs != nil {
+			s.RespondedIDs.Store(h.NodeID, true)
 		}
 		r.States, r.Addresses = append(r.States, h), append(r.Addresses, s.Addresses[i])
 	}
@@ -116,18 +116,18 @@ func (s peerSet) IsMember(ctx context.Context, addr string, id int64) bool {
 	if len(s.Addresses) == 0 || slices.Contains(s.Addresses, addr) {
 		return true
 	}
-	if _, seen := s.SeenNodeIDs.Load(id); seen {
+	if _, seen := s.RespondedIDs.Load(id); seen {
 		return true
 	}
 	s.Timeout /= 3
 	s.Poll(ctx)
-	_, seen := s.SeenNodeIDs.Load(id)
+	_, seen := s.RespondedIDs.Load(id)
 	return seen
 }
 
-// NotifyWhenMember returns a channel that closes once IsMember is true, which it polls until ctx ends. With has, it
+// PeerJoinedSignal returns a channel that closes once IsMember is true, which it polls until ctx ends. With has, it
 // returns nil.
-func (s peerSet) NotifyWhenMember(
+func (s peerSet) PeerJoinedSignal(
 	ctx context.Context, has bool, addr string, id int64, every time.Duration,
 ) <-chan struct{} {
 	if has {
@@ -175,8 +175,8 @@ func (r pollResult) masterIndex() int {
 	return best
 }
 
-// AllEmpty reports whether no peer that responded has any history.
-func (r pollResult) AllEmpty() bool {
+// AllLackHistory reports whether no peer that responded has any history.
+func (r pollResult) AllLackHistory() bool {
 	return !slices.ContainsFunc(r.States, func(h epoch.PeerState) bool { return !h.LacksHistory })
 }
 

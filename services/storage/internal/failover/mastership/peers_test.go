@@ -58,14 +58,14 @@ func TestHas(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := &shy{}
-		s := peerSet{Peers: p, Addresses: []string{"b:1", "c:1"}, Timeout: time.Second, SeenNodeIDs: new(sync.Map)}
+		s := peerSet{Peers: p, Addresses: []string{"b:1", "c:1"}, Timeout: time.Second, RespondedIDs: new(sync.Map)}
 		if !s.IsMember(ctx, "c:1", 2) || !(peerSet{}).IsMember(ctx, "x:1", 9) {
 			t.Error("a member by its address, or any node where there is no set, is not known")
 		}
-		if s.IsMember(ctx, "localhost:1", 1) || s.NotifyWhenMember(ctx, true, "c:1", 2, time.Second) != nil {
+		if s.IsMember(ctx, "localhost:1", 1) || s.PeerJoinedSignal(ctx, true, "c:1", 2, time.Second) != nil {
 			t.Error("a node that has not responded is known by its id")
 		}
-		member, other := s.NotifyWhenMember(ctx, false, "localhost:1", 1, time.Second), s.NotifyWhenMember(ctx, false, "x:1", 9, time.Second)
+		member, other := s.PeerJoinedSignal(ctx, false, "localhost:1", 1, time.Second), s.PeerJoinedSignal(ctx, false, "x:1", 9, time.Second)
 		time.Sleep(time.Minute) //nolint:forbidigo // fake time
 		select {
 		case <-member:

@@ -19,7 +19,7 @@ func (m *Manager) runDiskWriteProbes(ctx context.Context) {
 		m.state.diskProbeFailed = err != nil
 		m.mu.Unlock()
 		// A slave reports a full disk as such, and a master saves its promise in place of the old one.
-		full := errors.Is(err, vfs.ErrNoSpace) && (m.State().leadsLastEpoch || m.diskHealth().Full)
+		full := errors.Is(err, vfs.ErrNoSpace) && (m.State().isCurrentMaster || m.diskHealth().Full)
 		if err != nil && !full {
 			failure = fmt.Sprintf("%s cannot save its vote (%v)", m.opts.OwnAddress, err)
 			if !failed {

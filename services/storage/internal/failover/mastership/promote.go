@@ -69,7 +69,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		return PromoteResult{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
 	}
 	defer m.promoting.Store(false)
-	if st := m.State(); st.leadsLastEpoch {
+	if st := m.State(); st.isCurrentMaster {
 		at := st.promoteResult()
 		at.AlreadyMaster = true
 		return at, nil
@@ -78,7 +78,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		return PromoteResult{}, ErrNotPromoted.With("reason", "NO_PEERS").
 			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.opts.MasterAddress)
 	}
-	if err := m.sites.admitPromotion(ctx, force, depose); err != nil {
+	if err := m.sites.ensureSiteMayServe(ctx, force, depose); err != nil {
 		return PromoteResult{}, err
 	}
 	s, r, err := m.pollForPromotion(ctx, force)
@@ -226,7 +226,7 @@ func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadFacts, r pollRes
 	case <-ctx.Done():
 	}
 	m.callActorNoCancel(ctx, promoteCallerLeft{})
-	if st := m.State(); !st.leadsLastEpoch {
+	if st := m.State(); !st.isCurrentMaster {
 		return ErrHalfWay.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
 	}
 	return nil

@@ -19,7 +19,7 @@ type Acks interface {
 func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
 	changes := acks.InSyncChanged()
 	for ctx.Err() == nil {
-		// advanceReadableByMarks waits on one watermark; a change of the slaves in sync may make it the wrong one.
+		// advanceReadableLoop waits on one watermark; a change of the slaves in sync may make it the wrong one.
 		wctx, cancel := context.WithCancel(ctx)
 		seen := changes.Load()
 		var wg sync.WaitGroup
@@ -30,14 +30,14 @@ func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.MasterProg
 				}
 			})
 		}
-		advanceReadableByMarks(wctx, log, acks, p)
+		advanceReadableLoop(wctx, log, acks, p)
 		cancel()
 		wg.Wait()
 	}
 }
 
-// advanceReadableByMarks raises Readable until ctx ends. Each pass waits for the watermark that holds it back.
-func advanceReadableByMarks(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
+// advanceReadableLoop raises Readable until ctx ends. Each pass waits for the watermark that holds it back.
+func advanceReadableLoop(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
 	written, flushed := log.Written(), log.Flushed()
 	acked := written
 	if p.SyncMaster {

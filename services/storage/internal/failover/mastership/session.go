@@ -204,9 +204,9 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		m.updateUpstream(func(up *UpstreamLink) { up.MissedRange = MissedLogRange{own.End, p.NewEnd, time.Now()} }, "")
 	}
 	if (p.Truncate || p.Reset) && own.End > own.FirstOffset {
-		dropped := droppedBytes(own, p, kept)
+		dropped := bytesDroppedForGood(own, p, kept)
 		m.slog.Warn("log truncated", "from", own.End, "to", p.NewEnd, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
-		m.updateUpstream(func(up *UpstreamLink) { up.DiscardedLogBytes += dropped }, "")
+		m.updateUpstream(func(up *UpstreamLink) { up.BytesDroppedForGood += dropped }, "")
 	}
 	return m.callActor(ctx, linkStarted{p.NextLineage, a.PathToMaster})
 }
@@ -226,8 +226,8 @@ func (m *Manager) checkNoDelayedMessageLost(to, upstreamFirst int64) error {
 	return errFullResync
 }
 
-// droppedBytes returns how much of the log a truncation or a reset removes for good: all but what was kept.
-func droppedBytes(own epoch.SlaveState, p epoch.FollowPlan, kept bool) int64 {
+// bytesDroppedForGood returns how much of the log a truncation or a reset removes for good: all but what was kept.
+func bytesDroppedForGood(own epoch.SlaveState, p epoch.FollowPlan, kept bool) int64 {
 	from := own.FirstOffset
 	if p.Truncate {
 		from = p.NewEnd

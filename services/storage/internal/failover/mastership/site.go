@@ -197,8 +197,8 @@ func (c *SiteController) callRemotesNow() {
 	}
 }
 
-// commitGeneration saves a decision of this node before any other node can learn of it.
-func (c *SiteController) commitGeneration(site epoch.Site) error {
+// saveAndAdoptGeneration saves a decision of this node before any other node can learn of it.
+func (c *SiteController) saveAndAdoptGeneration(site epoch.Site) error {
 	if err := c.saveRecord(c.recordWithSite(c.node.State().site, site), 0); err != nil {
 		return err
 	}
@@ -206,21 +206,21 @@ func (c *SiteController) commitGeneration(site epoch.Site) error {
 	return c.reconcile()
 }
 
-// handleSiteCall carries out a siteCall. isDrained says that this master holds its puts back.
-func (c *SiteController) handleSiteCall(call siteCall, isDrained bool) error {
+// decideGeneration carries out a siteCall. isDrained says that this master holds its puts back.
+func (c *SiteController) decideGeneration(call siteCall, isDrained bool) error {
 	st := c.node.State()
 	site := st.site.Site
 	switch asked := call.report; {
 	case call.forceGeneration && site.Elsewhere:
-		return c.commitGeneration(site.NextGeneration(st.Lineage, false))
+		return c.saveAndAdoptGeneration(site.NextGeneration(st.Lineage, false))
 	case call.forceGeneration: // The other site may truncate its log for the unused generation, never for a forced one.
-		return c.commitGeneration(site.NextGeneration(st.Lineage, true).NextGeneration(st.Lineage, false))
+		return c.saveAndAdoptGeneration(site.NextGeneration(st.Lineage, true).NextGeneration(st.Lineage, false))
 	case call.joinOtherSite && site.Elsewhere:
 		site.Joined = true
-		return c.commitGeneration(site)
+		return c.saveAndAdoptGeneration(site)
 	case isDrained && !site.Elsewhere &&
 		asked.SwitchEpochID == st.Lineage.Epochs.Last().ID && asked.SwitchEnd == c.log.End():
-		return c.commitGeneration(site.NextGeneration(st.Lineage, true))
+		return c.saveAndAdoptGeneration(site.NextGeneration(st.Lineage, true))
 	}
 	return c.reconcile()
 }
@@ -233,12 +233,12 @@ func (c *SiteController) reconcile() error {
 	// A standby on an older copy of its folder has no Asked, and cannot know whether the generation was used.
 	if site.Standby && site.Asked == site.Generation && site.IsSwitchPending(st.Lineage) && !c.promoting.Load() {
 		c.slog.Warn("a switch to this standby was interrupted, so the nodes serve again")
-		return c.commitGeneration(site.NextGeneration(st.Lineage, true))
+		return c.saveAndAdoptGeneration(site.NextGeneration(st.Lineage, true))
 	}
 	source, role := c.remoteMaster(), siteRole{site.Generation, site.FollowsOtherSite(st.Lineage.Epochs, site.Standby)}
 	err := cmp.Or(c.saveRecord(site, saveAgeEvery), c.endOutdatedRole(site.Site, source))
 	switch {
-	case c.node.State().leadsLastEpoch:
+	case c.node.State().isCurrentMaster:
 	case role != c.reconciledRole:
 		c.node.stopTask(errSiteChanged)
 		c.node.dropFollowers(errSiteChanged)
@@ -254,16 +254,16 @@ func (c *SiteController) reconcile() error {
 // keeps its role during a planned switch, because no node would elect it again if the standby gave the generation back.
 func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (err error) {
 	st := c.node.State()
-	outdated := site.Elsewhere || st.leadsLastEpoch && site.IsNewerThanLog(st.Lineage.Epochs)
+	outdated := site.Elsewhere || st.isCurrentMaster && site.IsNewerThanLog(st.Lineage.Epochs)
 	replaced := site.Elsewhere && (c.opts.Sites.IsStandby || !site.Joined || source.addr != "")
 	switch {
-	case st.leadsLastEpoch && !outdated && c.isRefusedAsClone():
+	case st.isCurrentMaster && !outdated && c.isRefusedAsClone():
 		err = c.node.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
 	case !st.Lineage.Role.IsMaster() || !outdated:
 		return nil
 	case c.opts.AutoFailover || replaced:
 		err = c.node.stepDown(epoch.AfterStepDown(st.Lineage), errSiteChanged)
-	case st.leadsLastEpoch:
+	case st.isCurrentMaster:
 		err = c.node.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
 	default:
 		return nil

@@ -76,7 +76,7 @@ func (c *SiteController) isConfiguredRemote(address string) bool {
 	return slices.Contains(c.opts.Sites.Remotes, address)
 }
 
-func (c *SiteController) isCrossSite(address string) bool {
+func (c *SiteController) isRemoteOrReplaced(address string) bool {
 	return slices.ContainsFunc(c.remotes, func(r *remoteNode) bool { return r.address == address })
 }
 
@@ -115,7 +115,7 @@ func (c *SiteController) isPeerOrRemote(address string) bool {
 
 // siteReportFor returns what this node tells the one at an address, which may be nothing. c.mu is held.
 func (c *SiteController) siteReportFor(to string) epoch.SiteReport {
-	s, o, crosses := c.state, c.opts.Sites, c.isCrossSite(to)
+	s, o, crosses := c.state, c.opts.Sites, c.isRemoteOrReplaced(to)
 	if !crosses && s.site.Generation == 0 {
 		return epoch.SiteReport{}
 	}
@@ -139,9 +139,9 @@ func (c *SiteController) siteReportFor(to string) epoch.SiteReport {
 // happens while an operator adds ha.standby, names another standby, or makes a standby one of the nodes.
 func (c *SiteController) agreesOnSites(n epoch.SiteReport) bool {
 	if n.ToOtherSite {
-		return c.isCrossSite(n.Address)
+		return c.isRemoteOrReplaced(n.Address)
 	}
-	return !c.opts.Sites.IsStandby && !c.isCrossSite(n.Address)
+	return !c.opts.Sites.IsStandby && !c.isRemoteOrReplaced(n.Address)
 }
 
 func (c *SiteController) applySiteReport(n epoch.SiteReport, listed bool) {
@@ -221,7 +221,7 @@ func (c *SiteController) watchRemote(ctx context.Context, r *remoteNode) {
 func (c *SiteController) pollRemote(ctx context.Context, r *remoteNode) (epoch.PeerState, bool) {
 	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	last := st.Lineage.Epochs.Last().Key()
-	if req.FirstEpoch = st.Lineage.Epochs.First(); st.leadsLastEpoch && slices.Contains(st.site.Replaced, r.address) {
+	if req.FirstEpoch = st.Lineage.Epochs.First(); st.isCurrentMaster && slices.Contains(st.site.Replaced, r.address) {
 		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
 		req.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.logEndForClaim(st), promotion, c.opts.OwnAddress, true)
 	}
@@ -240,7 +240,7 @@ func (c *SiteController) pollRemote(ctx context.Context, r *remoteNode) (epoch.P
 	r.state, r.answeredAt = h, sent
 	switch {
 	case h.Epochs.Last().Key() != last:
-	case st.leadsLastEpoch:
+	case st.isCurrentMaster:
 		r.lag.observe(sent, c.log.End(), h.End)
 	case h.WritableMaster:
 		c.state.recordCaughtUp(r.lag.observe(sent, h.End, c.log.End()))

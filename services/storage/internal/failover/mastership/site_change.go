@@ -91,8 +91,8 @@ const remedyNoCopy = "this standby has never copied its broker group. To serve a
 	"standby, restore into an empty data directory, and start it as the only node, without a standby " +
 	"(\"Stay at the second site\" in the manual). Keep the old nodes stopped, because a restored node cannot fence them"
 
-// admitPromotion returns nil once the generation belongs to this node's site. A forced standby takes it.
-func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool) error {
+// ensureSiteMayServe returns nil once the generation belongs to this node's site. A forced standby takes it.
+func (c *SiteController) ensureSiteMayServe(ctx context.Context, force, depose bool) error {
 	st := c.node.State()
 	refusal := ErrNotPromoted.With("reason", "OTHER_SITE")
 	switch site := st.site; {
@@ -356,7 +356,7 @@ func (c *SiteController) fenceOtherSite(
 func (c *SiteController) promoteIfNoMaster(ctx context.Context) (SiteChangeResult, error) {
 	r := c.peers.Poll(ctx)
 	switch st, i := c.node.State(), r.masterIndex(); {
-	case st.leadsLastEpoch:
+	case st.isCurrentMaster:
 		return SiteChangeResult{Master: c.opts.OwnAddress, Unchanged: true}, nil
 	case i >= 0 && !st.site.IsNewerThanLog(r.States[i].Epochs):
 		return SiteChangeResult{Master: r.Addresses[i], Unchanged: true}, nil
@@ -378,7 +378,7 @@ func (c *SiteController) promoteWithinSite(ctx context.Context, r pollResult, pl
 		s.Lineage.Role = c.opts.MasterRole // A master copies a better log, where a slave would be refused.
 		err = c.node.runPromotion(ctx, s, r, planned)
 	}
-	if err != nil && !c.node.State().leadsLastEpoch {
+	if err != nil && !c.node.State().isCurrentMaster {
 		return withReasonOf(ErrSiteWithoutMaster, err)
 	}
 	return nil

@@ -81,7 +81,7 @@ func (c *SiteController) savePromotionEpoch(next epochs.Key, restarts bool) erro
 func (c *SiteController) peerSetSendingClaim() peerSet {
 	set := c.peers
 	if st := c.node.State(); c.opts.mayBeStandby() && st.Role.IsMaster() {
-		confirms := st.leadsLastEpoch && c.slaveLinks.InSync() >= c.opts.requiredAcks()
+		confirms := st.isCurrentMaster && c.slaveLinks.InSync() >= c.opts.requiredAcks()
 		set.BaseRequest.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.logEndForClaim(st), st.promotionEpoch,
 			c.opts.OwnAddress, confirms)
 		set.BaseRequest.FirstEpoch = st.Lineage.Epochs.First()
@@ -153,7 +153,7 @@ func (c *SiteController) runMasterClaims(ctx context.Context) {
 // sendClaimToOldUpstream makes the claim of a promoted slave to the node that it has followed.
 func (c *SiteController) sendClaimToOldUpstream(ctx context.Context) {
 	var omits []string
-	if st := c.node.State(); st.leadsLastEpoch && !c.opts.ConfiguredRole.IsMaster() {
+	if st := c.node.State(); st.isCurrentMaster && !c.opts.ConfiguredRole.IsMaster() {
 		switch h, ok := c.fetchUpstreamState(ctx, c.peerSetSendingClaim()); {
 		case !ok:
 		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // That node has replaced this one by force.
@@ -174,7 +174,7 @@ func (c *SiteController) fetchUpstreamState(ctx context.Context, set peerSet) (h
 	ctx, cancel := context.WithTimeout(ctx, set.Timeout)
 	defer cancel()
 	h, err := set.Promise(ctx, addr, set.BaseRequest)
-	_, peer := set.SeenNodeIDs.Load(h.NodeID)
+	_, peer := set.RespondedIDs.Load(h.NodeID)
 	return h, err == nil && !peer && h.Epochs.First() == c.node.State().Lineage.Epochs.First()
 }
 

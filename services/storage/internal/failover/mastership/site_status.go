@@ -50,7 +50,7 @@ func (c *SiteController) RemoteStatuses() (all []RemoteStatus) {
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
 		out := RemoteStatus{Address: r.address, Responds: r.responds(), Master: r.responds() && r.state.WritableMaster}
-		if c.state.leadsLastEpoch {
+		if c.state.isCurrentMaster {
 			out.LagBytes = max(0, c.log.End()-r.state.End)
 			out.Lag = min(time.Since(r.lag.caughtUpAt), time.Since(c.state.writableSince))
 			out.Reason, out.Remedy = c.diagnoseRemote(r, out.Lag)
@@ -143,7 +143,7 @@ func (c *SiteController) registerGauges(set *instrument.Set) {
 	set.Gauge("storage.role.second_master", "{master}", "1 while this master knows of a second one, else 0.",
 		func() int64 {
 			st, isMaster := c.node.State(), func(r RemoteStatus) bool { return r.Reason == reasonTwoMasters }
-			return instrument.OneIf(st.leadsLastEpoch && st.divergentMaster.address != "" || slices.ContainsFunc(c.RemoteStatuses(), isMaster))
+			return instrument.OneIf(st.isCurrentMaster && st.divergentMaster.address != "" || slices.ContainsFunc(c.RemoteStatuses(), isMaster))
 		})
 	if !c.opts.Sites.hasStandby() {
 		return

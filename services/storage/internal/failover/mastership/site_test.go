@@ -111,7 +111,7 @@ func TestTenSwitchesLoseNothing(t *testing.T) {
 			if c.onlyMaster() != target || done.Generation != i+1 || time.Since(begun) > 5*time.Second {
 				t.Fatalf("switch %d: %+v after %v", i, done, time.Since(begun))
 			}
-			if s := target.m.State().Succession; !s.Lossless {
+			if s := target.m.State().HowEpochBegan; !s.Lossless {
 				t.Errorf("switch %d: consumers would go back: %+v", i, s)
 			}
 			if again := c.changed(target.m.Sites().Switch(t.Context())); !again.Unchanged {
@@ -246,7 +246,7 @@ func TestAnOlderFolderOfTheStandbyGivesNoGenerationBack(t *testing.T) {
 		}
 		c.says(c.nodes[0].m.State().Upstream.Remedy, "has lost its data")
 		c.changed(c.nodes[0].m.Sites().Unfence(t.Context(), false))
-		if c.onlyMaster().m.State().Succession.Lossless {
+		if c.onlyMaster().m.State().HowEpochBegan.Lossless {
 			t.Error("the nodes' copy counts as complete")
 		}
 	})

@@ -85,7 +85,7 @@ func (m *Manager) findAndFollowUpstream(ctx context.Context, master string) erro
 		return ErrNoUpstream.WithRemedy("this node is a standby, and its group may still take sends: run "+
 			"`tandemctl status` at the group's site, and repair the network%s", r.SilentPeersText())
 	}
-	if r.AllEmpty() && m.log.End() == 0 {
+	if r.AllLackHistory() && m.log.End() == 0 {
 		return ErrNoUpstream.WithRemedy("%s%s", remedyNoHistory, r.SilentPeersText())
 	}
 	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.SilentPeersText())

@@ -161,7 +161,7 @@ func (m *Manager) leadDecisionInput() epoch.LeadFacts {
 		AlwaysNewEpoch: m.opts.AlwaysNewEpoch,
 	}
 	site := m.State().site
-	s.EpochFloor, s.CleanStop = max(site.EpochFloor(), m.State().unlistedSlaveEpoch),
+	s.EpochFloor, s.CleanStop = max(site.EpochFloor(), m.State().refusedSlaveEpoch),
 		s.CleanStop && !site.IsNewerThanLog(m.lineage.Epochs)
 	m.withElector(func(e *epoch.Elector, self epoch.LocalState) {
 		s.HasFailover, s.MembersAgreed = true, e.MembersAgreed(self)
@@ -219,7 +219,9 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 			"unreached_peers", w.unreached)
 	}
 	m.traceNewEpoch(d.Epoch, end)
-	m.updateState(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
+	m.updateState(func(s *State) {
+		s.UnreachedPeers, s.HowEpochBegan, s.writableSince = w.unreached, succession, time.Now()
+	})
 	m.cleanStop, m.writableFromOffset, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
 	m.setUpstreamPath(nil)
 	m.slaveLinks.Open(next.Epochs[len(next.Epochs)-1].Start)
@@ -227,7 +229,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	m.metrics.roleChanges.add(next.Role.String())
 	m.withElector((*epoch.Elector).OnWritable)
 	if m.promotion != nil && m.promotion.isHandover {
-		m.plannedTakeoverAt.Store(new(time.Now()))
+		m.lastHandoverToSelfAt.Store(new(time.Now()))
 	}
 	m.setWritable(true, "", "")
 	m.heartbeatNow()

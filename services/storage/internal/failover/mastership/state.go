@@ -55,19 +55,19 @@ type State struct {
 	UnreachableSlaveRemedies map[int64]string
 	// UnreachedPeers are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	UnreachedPeers []string
-	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
-	Succession *epoch.Succession
+	// HowEpochBegan says how the last epoch began, on a writable master whose process has begun it; else nil.
+	HowEpochBegan *epoch.Succession
 
 	siteState
-	leadsLastEpoch     bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServeReason  string // why this master cannot confirm puts, or ""
-	upstreamID         int64  // the upstream's node id, or epoch.None
-	unlistedSlaveEpoch int64  // see epoch.LocalState.UnlistedSlaveEpoch
-	forcedPromotion    epoch.ForcedPromotion
-	stopping           bool
-	diskProbeFailed    bool      // The last probe of the data directory has failed.
-	changeTraceParent  string    // see MasterChangeTraceParent
-	writableSince      time.Time // when the node last began to accept writes
+	isCurrentMaster   bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServeReason string // why this master cannot confirm puts, or ""
+	upstreamID        int64  // the upstream's node id, or epoch.None
+	refusedSlaveEpoch int64  // see epoch.LocalState.RefusedSlaveEpoch
+	forcedPromotion   epoch.ForcedPromotion
+	stopping          bool
+	diskProbeFailed   bool      // The last probe of the data directory has failed.
+	changeTraceParent string    // see MasterChangeTraceParent
+	writableSince     time.Time // when the node last began to accept writes
 	// The peers, and the node at master.address, that do not list this master.
 	unlistedByPeers, unlistedByUpstream []string
 }
@@ -95,10 +95,10 @@ func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
 func (m *Manager) updateState(f func(s *State)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	led, promised := m.state.leadsLastEpoch, m.state.Lineage.Promised
+	led, promised := m.state.isCurrentMaster, m.state.Lineage.Promised
 	f(&m.state)
 	m.publishPutRefusal()
-	if led != m.state.leadsLastEpoch || promised != m.state.Lineage.Promised {
+	if led != m.state.isCurrentMaster || promised != m.state.Lineage.Promised {
 		m.roleChanged.Fire()
 	}
 }
@@ -207,7 +207,7 @@ const slaveConnectTime = time.Second
 
 // ExpectsSlavesSoon reports whether a planned change has just ended, so that the slaves are about to connect.
 func (m *Manager) ExpectsSlavesSoon() bool {
-	at := m.plannedTakeoverAt.Load()
+	at := m.lastHandoverToSelfAt.Load()
 	return at != nil && time.Since(*at) < slaveConnectTime
 }
 
@@ -225,7 +225,7 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 	}
 	m.updateState(func(s *State) {
 		s.Writable, s.Reason, s.Remedy = open, reason, remedy
-		s.leadsLastEpoch = open
+		s.isCurrentMaster = open
 		if open {
 			s.MasterAddress, s.Upstream = m.opts.OwnAddress, UpstreamLink{}
 			return

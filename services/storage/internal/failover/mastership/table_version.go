@@ -26,7 +26,7 @@ const (
 // IsMasterOfEpoch reports whether this node accepts writes in an epoch, and has promised no later one.
 func (m *Manager) IsMasterOfEpoch(number int64) bool {
 	st := m.State()
-	return st.leadsLastEpoch && st.Lineage.WasWritable && st.Lineage.HighestEpoch().Number == number
+	return st.isCurrentMaster && st.Lineage.WasWritable && st.Lineage.HighestEpoch().Number == number
 }
 
 // ReplicateTableVersion returns nil when as many slaves as a put needs have saved the committed table version, before

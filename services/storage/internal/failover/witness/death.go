@@ -9,20 +9,20 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// locateEvery is the pause between two calls of resolveMasterAddress.
-const locateEvery = 10 * time.Second
+// masterProbeInterval is the pause between two calls of probeMasterIfDue.
+const masterProbeInterval = 10 * time.Second
 
-// resolveMasterAddress asks again at the address of a master that did not answer there at its first call, as when the
+// probeMasterIfDue asks again at the address of a master that did not answer there at its first call, as when the
 // name of a new container did not resolve yet. A later probe needs the IP address.
-func (k *Service) resolveMasterAddress(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
+func (k *Service) probeMasterIfDue(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
 	if !r.IsServingMaster || r.Action != epoch.WitnessRead || r.ProcessID == 0 ||
 		p.cloneChecker.CheckWithoutProbe(callerOf(r)) == clonecheck.Listed {
 		return
 	}
 	k.mu.Lock()
-	due := time.Since(p.masterLocatedAt) >= locateEvery
+	due := time.Since(p.masterProbedAt) >= masterProbeInterval
 	if due {
-		p.masterLocatedAt = time.Now()
+		p.masterProbedAt = time.Now()
 	}
 	k.mu.Unlock()
 	if due {

@@ -27,7 +27,7 @@ func TestTheWitnessVotesAtOnceOnlyIfItSeesTheDeath(t *testing.T) {
 		master.IsServingMaster, master.Address, master.ProcessID, master.Timeout = true, "master:1", 7, time.Minute
 		slave.NodeID, slave.MasterDead, slave.Timeout = 1, true, time.Minute
 		expectVote := func(want bool, when string) {
-			<-time.After(locateEvery)
+			<-time.After(masterProbeInterval)
 			if a, err := r.Consult(t.Context(), slave); err != nil || a.GrantsVote != want {
 				t.Errorf("%s, the vote is %t; error: %v", when, a.GrantsVote, err)
 			}

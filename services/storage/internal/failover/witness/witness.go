@@ -88,10 +88,10 @@ type Pair struct {
 
 type servedPair struct {
 	Pair
-	cloneChecker    *clonecheck.Registry
-	lock            syncx.Lock     // held while a call uses decider and the file
-	decider         *epoch.Witness // nil until the file is read
-	masterLocatedAt time.Time      // when resolveMasterAddress has last asked; Service.mu guards it
+	cloneChecker   *clonecheck.Registry
+	lock           syncx.Lock     // held while a call uses decider and the file
+	decider        *epoch.Witness // nil until the file is read
+	masterProbedAt time.Time      // when probeMasterIfDue has last asked; Service.mu guards it
 }
 
 // Open reads the records in the folder. It writes nothing.
@@ -168,7 +168,7 @@ func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.
 	if err := p.checkNotClone(ctx, r); err != nil {
 		return a, err
 	}
-	k.resolveMasterAddress(ctx, p, r)
+	k.probeMasterIfDue(ctx, p, r)
 	died := k.confirmMasterDeath(ctx, p, r)
 	if p.lock.Acquire(ctx) != nil {
 		return a, context.Cause(ctx)

@@ -40,7 +40,7 @@ func (i *DamageInspector) InspectOffset(offset int64) bool {
 
 // InspectMessage examines the unit at a queue offset and its record. The caller must hold no view of the log.
 func (i *DamageInspector) InspectMessage(q *queue.Queue, queueOffset int64) {
-	if i.damage.covers(logOffsetOf(q, queueOffset)) {
+	if i.damage.covers(logOffsetInUnit(q, queueOffset)) {
 		return
 	}
 	i.inspect(func(ctx context.Context) (Finding, bool) { return i.scrubber.DamageOfMessage(ctx, q, queueOffset) })
@@ -49,7 +49,7 @@ func (i *DamageInspector) InspectMessage(q *queue.Queue, queueOffset int64) {
 // InspectStuckMessage inspects the message at which a consumer is stuck. It reports whether damage is the cause.
 func (i *DamageInspector) InspectStuckMessage(q *queue.Queue, queueOffset int64) bool {
 	unit := Finding{Kind: UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
-	offset := logOffsetOf(q, queueOffset)
+	offset := logOffsetInUnit(q, queueOffset)
 	if i.damage.recordConsumerStop(unit.Location(), offset) { // A consumer asks for a damaged message again and again.
 		return true
 	}
@@ -57,8 +57,8 @@ func (i *DamageInspector) InspectStuckMessage(q *queue.Queue, queueOffset int64)
 	return i.damage.recordConsumerStop(unit.Location(), offset)
 }
 
-// logOffsetOf returns the log offset to which a unit points, or -1 if there is no valid unit.
-func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
+// logOffsetInUnit returns the log offset to which a unit points, or -1 if there is no valid unit.
+func logOffsetInUnit(q *queue.Queue, queueOffset int64) int64 {
 	var units [1]queue.Unit
 	if n, err := q.Read(queueOffset, units[:]); err != nil || n == 0 || !units[0].Valid() {
 		return -1

@@ -70,7 +70,7 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 	for back := int64(lookBack); ; back *= 4 {
 		from := max(fileStart, offset-back)
 		w := s.newWalkFrom(from, chunkSize)
-		w.stopsAfter = func(_, end int64) bool { return end > offset }
+		w.shouldStopAfter = func(_, end int64) bool { return end > offset }
 		err := w.run(ctx)
 		found := slices.Concat(w.reportedDamage, w.pendingDamage)
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Offset <= offset && offset < f.End })

@@ -14,8 +14,8 @@ type Queue interface {
 	Topic() string
 	ID() int32
 	Min() int64
-	// Recreated returns the log offset at which the queue is known to have begun again at queue offset 0, else 0.
-	Recreated() int64
+	// RecreatedAtLogOffset returns the log offset at which the queue is known to have begun again at queue offset 0, else 0.
+	RecreatedAtLogOffset() int64
 	// Read reads units from a queue offset on and returns their number, or queue.ErrOutOfRange outside the queue.
 	Read(from int64, dst []queue.Unit) (int, error)
 }
@@ -105,7 +105,7 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 	t.nextQueueOffset = k + 1
 	m.walk.result.UnitsCompared++
 	want := queue.Unit{LogOffset: offset, Size: v.Size, TagsCode: v.TagsCode(m.walk.opts.DelayLevels)}
-	if u == want || k < t.queue.Min() || offset < t.queue.Recreated() { // It may have been removed meanwhile.
+	if u == want || k < t.queue.Min() || offset < t.queue.RecreatedAtLogOffset() { // It may have been removed meanwhile.
 		return nil
 	}
 	return m.reportMismatch(f, u, want, due)
@@ -161,7 +161,7 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 			return false, err
 		}
 	}
-	if offset >= max(t.firstRecordLogOffset, t.queue.Recreated()) {
+	if offset >= max(t.firstRecordLogOffset, t.queue.RecreatedAtLogOffset()) {
 		return false, nil
 	}
 	t.nextQueueOffset = t.queue.Min()
@@ -285,7 +285,7 @@ func (m *unitMatcher) checkUnmatchedUnit(
 	}
 	if !t.sawRecord || queue.IsLight(t.queue.Topic()) {
 		if ok, err := w.isValidRecordAt(ctx, u.LogOffset); ok || err != nil {
-			return true, errors.Join(err, m.reportForeignQueue(t))
+			return true, errors.Join(err, m.reportUnitsOfOtherQueues(t))
 		}
 	}
 	f := Finding{
@@ -298,8 +298,8 @@ func (m *unitMatcher) checkUnmatchedUnit(
 	return true, w.opts.OnFinding(f)
 }
 
-// reportForeignQueue reports once that a queue's units point to records of other queues. Such a queue is left alone.
-func (m *unitMatcher) reportForeignQueue(t *queueCursor) error {
+// reportUnitsOfOtherQueues reports once that a queue's units point to records of other queues. Such a queue is left alone.
+func (m *unitMatcher) reportUnitsOfOtherQueues(t *queueCursor) error {
 	if t.foreignUnitsReported || queue.IsLight(t.queue.Topic()) { // Light queues always point to such records.
 		return nil
 	}

@@ -134,7 +134,7 @@ func (s *Scrubber) AlignToRecords(ctx context.Context, from, to int64) (int64, i
 	}
 	a, b := from, to
 	w := s.newWalkFrom(from-from%s.log.FileSize(), chunkSize)
-	w.stopsAfter = func(start, end int64) bool {
+	w.shouldStopAfter = func(start, end int64) bool {
 		if start <= from {
 			a = start
 		}

@@ -91,8 +91,8 @@ type walk struct {
 	reportedDamage     []Finding // the reported ranges, sorted by offset
 	matcher            *unitMatcher
 	nextProgressOffset int64 // progress is due from this offset on
-	// stopsAfter, unless nil, is called for every record and damaged range that was passed; true ends the walk.
-	stopsAfter func(start, end int64) bool
+	// shouldStopAfter, unless nil, is called for every record and damaged range that was passed; true ends the walk.
+	shouldStopAfter func(start, end int64) bool
 }
 
 func (w *walk) run(ctx context.Context) error {
@@ -121,7 +121,7 @@ func (w *walk) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if err != nil || w.stopsAfter != nil && w.stopsAfter(from, w.offset) {
+		if err != nil || w.shouldStopAfter != nil && w.shouldStopAfter(from, w.offset) {
 			return err
 		}
 	}

@@ -230,11 +230,11 @@ type memQueue struct {
 	units []queue.Unit
 }
 
-func (q *memQueue) Topic() string  { return q.topic }
-func (q *memQueue) ID() int32      { return q.id }
-func (q *memQueue) Min() int64     { return q.lo }
-func (q *memQueue) Max() int64     { return q.lo + int64(len(q.units)) }
-func (*memQueue) Recreated() int64 { return 0 }
+func (q *memQueue) Topic() string             { return q.topic }
+func (q *memQueue) ID() int32                 { return q.id }
+func (q *memQueue) Min() int64                { return q.lo }
+func (q *memQueue) Max() int64                { return q.lo + int64(len(q.units)) }
+func (*memQueue) RecreatedAtLogOffset() int64 { return 0 }
 func (q *memQueue) Read(from int64, dst []queue.Unit) (int, error) {
 	if from < q.lo || from > q.Max() {
 		return 0, queue.ErrOutOfRange

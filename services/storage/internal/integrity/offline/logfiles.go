@@ -18,7 +18,7 @@ type logFiles struct {
 	fsys             vfs.FS
 	dir              string
 	fileSize         int64
-	expectedSize     int64 // the file size according to the files' names or the epoch history
+	inferredFileSize int64 // the file size according to the files' names or the epoch history
 	firstOffset, end int64
 	fileCount        int
 
@@ -62,7 +62,7 @@ func (f *folderChecker) openLog() (*logFiles, error) {
 			err = f.reportDamage(name, "the name is no multiple of the file size %d", l.fileSize)
 		default:
 			if i == shortFile {
-				err = f.reportShortFile(name, file, l.expectedSize)
+				err = f.reportShortFile(name, file, l.inferredFileSize)
 			} else if file.size != l.fileSize {
 				err = f.reportDamage(name, "has %d bytes, the others have %d", file.size, l.fileSize)
 			}
@@ -94,9 +94,9 @@ func (l *logFiles) findFileSize(all []logFile, counts map[int64]int, s *savedSta
 	if n := len(all); n > 0 && all[n-1].size == 0 { // The next start removes an empty last file.
 		all = all[:n-1]
 	}
-	shortFile, l.expectedSize = s.findShortFile(all)
-	if l.hasShortFile = shortFile >= 0; l.hasShortFile && l.expectedSize > 0 {
-		l.fileSize = l.expectedSize
+	shortFile, l.inferredFileSize = s.findShortFile(all)
+	if l.hasShortFile = shortFile >= 0; l.hasShortFile && l.inferredFileSize > 0 {
+		l.fileSize = l.inferredFileSize
 	}
 	return shortFile
 }

@@ -174,8 +174,8 @@ func (q *queueReader) Min() int64 {
 	return q.fileStarts[0] / queue.UnitSize
 }
 
-// Recreated implements Queue.
-func (q *queueReader) Recreated() int64 { return q.recreatedAtLogOffset }
+// RecreatedAtLogOffset implements Queue.
+func (q *queueReader) RecreatedAtLogOffset() int64 { return q.recreatedAtLogOffset }
 
 // Read implements Queue.
 func (q *queueReader) Read(from int64, dst []queue.Unit) (int, error) {

@@ -38,7 +38,7 @@ type savedState struct {
 
 func (f *folderChecker) readState() error {
 	for _, read := range []func() error{
-		f.readCheckpoint, f.readLineage, f.readQueueSummary, f.readRecreatedQueues, f.readQueueStarts,
+		f.readCheckpoint, f.readLineage, f.readQueueSummary, f.readRecreatedQueues, f.checkQueueStartsFile,
 		f.readInterruptedChanges,
 	} {
 		if err := read(); err != nil {
@@ -154,7 +154,7 @@ func (f *folderChecker) readRecreatedQueues() error {
 	return f.reportHarmless(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
 }
 
-func (f *folderChecker) readQueueStarts() error {
+func (f *folderChecker) checkQueueStartsFile() error {
 	data, err := f.readChecksummed(summary.StartsFile)
 	if err != nil || data == nil {
 		return err

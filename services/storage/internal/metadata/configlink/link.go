@@ -76,15 +76,15 @@ type Link struct {
 	versionsSavedAt time.Time
 	saveFailing     bool
 
-	mu           sync.Mutex // guards the following
-	healthWatch  *epoch.ConfigSyncWatch
-	versions     versionTracker
-	health       HealthReport
-	actingMaster *configsyncv1.StandIn
-	failingSince time.Time // is zero unless the probes find something wrong
-	hasFixedRole bool      // the node's role is configured, so its tables carry no epoch of the storage
-	epoch        int64     // the storage's epoch at the last check
-	epochBegan   time.Time
+	mu               sync.Mutex // guards the following
+	healthWatch      *epoch.ConfigSyncWatch
+	versions         versionTracker
+	health           HealthReport
+	actingMasterInfo *configsyncv1.StandIn
+	failingSince     time.Time // is zero unless the probes find something wrong
+	hasFixedRole     bool      // the node's role is configured, so its tables carry no epoch of the storage
+	epoch            int64     // the storage's epoch at the last check
+	epochBegan       time.Time
 }
 
 // New makes a link.
@@ -126,11 +126,11 @@ func (l *Link) Health() HealthReport {
 	return l.health
 }
 
-// ActingMaster describes the config sync node while it coordinates in place of a lost master. Otherwise it is nil.
-func (l *Link) ActingMaster() *configsyncv1.StandIn {
+// ActingMasterInfo describes the config sync node while it coordinates in place of a lost master. Otherwise it is nil.
+func (l *Link) ActingMasterInfo() *configsyncv1.StandIn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.actingMaster
+	return l.actingMasterInfo
 }
 
 // OnRoleWatcherChange records that the config sync node at addr starts or stops taking its role from this storage.
@@ -179,10 +179,10 @@ func (l *Link) observeProbe(st *configsyncv1.StatusResponse, err error) bool {
 	f := l.opts.interpretProbe(role, l.opts.TopicTable.State(), st, err)
 	l.mu.Lock()
 	l.setEpoch(role.WritableEpoch)
-	l.healthWatch.Observe(now, role.WritableEpoch, f.probe)
+	l.healthWatch.Observe(now, role.WritableEpoch, f.nodeState)
 	l.versions.observe(now, role, f)
-	l.actingMaster = st.GetStandIn()
-	if f.probe.Answered {
+	l.actingMasterInfo = st.GetStandIn()
+	if f.nodeState.Answered {
 		l.hasFixedRole = f.hasFixedRole
 	}
 	if f.health.Reason == "" {
@@ -191,7 +191,7 @@ func (l *Link) observeProbe(st *configsyncv1.StatusResponse, err error) bool {
 		l.failingSince = now
 	}
 	shown := f.health
-	if f.probe.Answered && now.Sub(l.failingSince) < min(roleGrace, l.opts.ConfigSyncTimeout) {
+	if f.nodeState.Answered && now.Sub(l.failingSince) < min(roleGrace, l.opts.ConfigSyncTimeout) {
 		shown = HealthReport{Address: l.opts.ConfigSyncAddress}
 	}
 	isBehind := !l.hasFixedRole && l.versions.isTooStaleToLead() // A committed version can arrive before its change.
@@ -230,7 +230,7 @@ func (l *Link) publishHealth(r HealthReport) {
 func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
 	for again := l.opts.ConfigSyncAddress != ""; again; again = backoff.Sleep(ctx, probeSoon) {
 		st, err := l.opts.FetchStatus(tracing.Untraced(ctx))
-		probe := l.opts.interpretProbe(StorageRole{WritableEpoch: number}, l.opts.TopicTable.State(), st, err).probe
+		probe := l.opts.interpretProbe(StorageRole{WritableEpoch: number}, l.opts.TopicTable.State(), st, err).nodeState
 		if !probe.CanLead || probe.ServesConsumers && !st.GetCoordinatorStarting() {
 			return
 		}

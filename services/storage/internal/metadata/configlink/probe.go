@@ -32,7 +32,7 @@ func topicTableIgnoredReport(addr string) HealthReport {
 
 // probeResult is what one probe has shown.
 type probeResult struct {
-	probe        epoch.ConfigSyncProbe
+	nodeState    epoch.ConfigSyncProbe
 	health       HealthReport
 	hasFixedRole bool // the node takes its role from no storage
 	// versions are nil unless the node is this storage's own.
@@ -53,7 +53,7 @@ func (o Options) interpretProbe(
 		hasFixedRole: st.GetStorageAddress() == "" && (ours || st == nil),
 		health:       HealthReport{Address: o.ConfigSyncAddress},
 	}
-	tables, follows, broken := summarizeTables(st)
+	tables, follows, broken := digestTables(st)
 	own := !f.hasFixedRole && ours && st.GetNodeId() == o.NodeID // Storages may share a node, which leads with only one.
 	if own {
 		f.versions, f.leadsWithoutFollower = tableversion.FromStatus(st), st.GetUnfollowed()
@@ -69,7 +69,7 @@ func (o Options) interpretProbe(
 	default:
 		unfit = broken
 	}
-	f.probe = epoch.ConfigSyncProbe{
+	f.nodeState = epoch.ConfigSyncProbe{
 		Answered: true, ProcessID: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
 		ServesConsumers: f.hasFixedRole || ours && st.GetOpen() && st.GetEpoch() == role.WritableEpoch,
 		FollowsLeader:   ours && follows, Tables: tables,
@@ -77,10 +77,10 @@ func (o Options) interpretProbe(
 	switch r := &f.health; {
 	case unfit != "":
 		r.Reason, r.Remedy = ReasonUnfit, unfit+o.outageImpactText(role)
-	case role.WritableEpoch > 0 && !f.probe.ServesConsumers && !own:
+	case role.WritableEpoch > 0 && !f.nodeState.ServesConsumers && !own:
 		r.Reason, r.Remedy = ReasonNotLeading,
 			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.outageImpactText(role)
-	case role.WritableEpoch > 0 && !f.probe.ServesConsumers:
+	case role.WritableEpoch > 0 && !f.nodeState.ServesConsumers:
 		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.outageImpactText(role)
 	case role.IsConnectedSlave && own && !follows:
 		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
@@ -103,8 +103,8 @@ func (o Options) outageImpactText(role StorageRole) string {
 	return stopped + ". `tandemctl promote` of a slave that has its config sync node helps too"
 }
 
-// summarizeTables sums up topics and groups: their state, whether both are in sync with a leader, and why one is broken.
-func summarizeTables(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, follows bool, broken string) {
+// digestTables sums up topics and groups: their state, whether both are in sync with a leader, and why one is broken.
+func digestTables(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, follows bool, broken string) {
 	inSync := 0
 	for _, k := range st.GetKinds() {
 		if k.GetKind() != configsyncv1.Kind_KIND_TOPICS && k.GetKind() != configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS {

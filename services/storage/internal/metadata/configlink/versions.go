@@ -48,13 +48,13 @@ func (n *versionTracker) observe(now time.Time, role StorageRole, f probeResult)
 		n.local = f.versions
 	}
 	n.committedSinceProbe = nil
-	if role.WritableEpoch == 0 || f.probe.ServesConsumers {
+	if role.WritableEpoch == 0 || f.nodeState.ServesConsumers {
 		n.leaderlessSince = time.Time{}
 	} else {
 		n.dropOffsetsVersionIfLeaderless(now, role.WritableEpoch)
 	}
 	switch {
-	case f.versions == nil || !f.probe.ServesConsumers:
+	case f.versions == nil || !f.nodeState.ServesConsumers:
 		n.pendingCommit = nil
 		return
 	case f.leadsWithoutFollower:

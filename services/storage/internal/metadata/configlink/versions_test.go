@@ -22,7 +22,7 @@ func topicsAt(counter int64) *storagev1.TableVersions {
 
 func leading(counter int64, unfollowed bool) probeResult {
 	probe := epoch.ConfigSyncProbe{ServesConsumers: true}
-	return probeResult{probe: probe, versions: topicsAt(counter), leadsWithoutFollower: unfollowed}
+	return probeResult{nodeState: probe, versions: topicsAt(counter), leadsWithoutFollower: unfollowed}
 }
 
 func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {

@@ -140,8 +140,8 @@ func (v *View) awaitIfJustCreated(ctx context.Context, topic string) bool {
 	return v.State().UpToDate && v.checkExistsInConfigSync(ctx, topic) == nil && v.awaitTopic(ctx, topic, nil) == nil
 }
 
-// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
-func (v *View) Prepare(topic string) func(context.Context) {
+// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+func (v *View) TopicCreatorIfMissing(topic string) func(context.Context) {
 	s := v.table.Load()
 	if s == nil {
 		return nil

@@ -167,9 +167,9 @@ func (v *View) checkedWriteQueues(topic string, c topicConfig) (int, error) {
 	return int(c.writeQueues), nil
 }
 
-// GraceQueue reports whether a write queue was removed so recently that clients may still have it in their routes. It
+// QueueForOldRoute reports whether a write queue was removed so recently that clients may still have it in their routes. It
 // returns the queue that takes the put, which is another one if the old queue is no longer read.
-func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
+func (v *View) QueueForOldRoute(topic string, queueID int32) (int32, bool) {
 	var c topicConfig
 	if s := v.table.Load(); s != nil {
 		c, _ = s.get(topic)

@@ -59,12 +59,12 @@ func TestTheQueuesOfAnOldRouteHoldUntilTheGraceEnds(t *testing.T) {
 			"T": {ReadQueues: 6, WriteQueues: 4, Perm: 6, GraceQueues: 8, GraceEnd: end.UnixMilli()},
 		})
 		for asked, want := range map[int32]int32{5: 5, 7: 3, 8: -1} { // queue 7 is no longer read
-			if got, ok := v.GraceQueue("T", asked); ok != (want >= 0) || ok && got != want {
+			if got, ok := v.QueueForOldRoute("T", asked); ok != (want >= 0) || ok && got != want {
 				t.Errorf("queue %d gives %d, %v", asked, got, ok)
 			}
 		}
 		testkit.Elapse(time.Minute)
-		if _, ok := v.GraceQueue("T", 5); ok {
+		if _, ok := v.QueueForOldRoute("T", 5); ok {
 			t.Error("the old route holds after the end")
 		}
 	})
