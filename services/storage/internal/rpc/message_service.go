@@ -27,7 +27,7 @@ import (
 
 // Store carries out puts and reads.
 type Store interface {
-	// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+	// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or else nil.
 	TopicCreatorIfMissing(topic string) func(context.Context)
 	Begin(ctx context.Context, m *store.Message, w store.Wait) (store.Pending, error)
 	Finish(ctx context.Context, p *store.Pending) (store.Result, error)

@@ -105,7 +105,7 @@ func (s *Store) Begin(ctx context.Context, m *Message, w Wait) (Pending, error) 
 	return g.beginOne(Put{Context: ctx, Messages: g.message[:], Wait: w})
 }
 
-// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or else nil.
 func (s *Store) TopicCreatorIfMissing(topic string) func(context.Context) {
 	if record.CheckTopic(topic) != nil || rocketmq.IsInternalTopic(topic) {
 		return nil

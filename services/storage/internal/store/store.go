@@ -80,7 +80,7 @@ type Topics interface {
 	ReadQueues(topic string) int32
 	// ReadableQueue returns queueID, or another queue if that one is not read.
 	ReadableQueue(topic string, queueID int32) int32
-	// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+	// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or else nil.
 	TopicCreatorIfMissing(topic string) func(context.Context)
 	// CheckRead returns nil when the queue may be read.
 	CheckRead(topic string, queueID int32) error

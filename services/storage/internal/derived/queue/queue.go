@@ -40,7 +40,7 @@ type Queue struct {
 	max         int64
 	visibleEnd  int64  // log offset after the last visible message, 0: none known
 	tail        []byte // the last units below max, where these are not on disk yet: a part of chunk
-	recreated   int64  // see Recreated
+	recreated   int64  // see RecreatedAtLogOffset
 	truncations int
 	grown       *watermark.Mark // is at max
 }

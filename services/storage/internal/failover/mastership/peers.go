@@ -40,7 +40,7 @@ func (s peerSet) withTimeout(d time.Duration) peerSet {
 // pollResult is what the peers said to one PromiseRequest.
 type pollResult struct {
 	States          []epoch.PeerState
-	Addresses       []string // the address of each entry of Peers
+	Addresses       []string // the address of each entry of States
 	silentPeerTexts []string // the addresses of the peers without a valid answer, each with its error
 	// unlistedBy are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
 	unlistedBy []string

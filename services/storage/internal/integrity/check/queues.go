@@ -14,7 +14,7 @@ type Queue interface {
 	Topic() string
 	ID() int32
 	Min() int64
-	// RecreatedAtLogOffset returns the log offset at which the queue is known to have begun again at queue offset 0, else 0.
+	// RecreatedAtLogOffset returns where the queue is known to have begun again at queue offset 0, else 0.
 	RecreatedAtLogOffset() int64
 	// Read reads units from a queue offset on and returns their number, or queue.ErrOutOfRange outside the queue.
 	Read(from int64, dst []queue.Unit) (int, error)
@@ -105,7 +105,7 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 	t.nextQueueOffset = k + 1
 	m.walk.result.UnitsCompared++
 	want := queue.Unit{LogOffset: offset, Size: v.Size, TagsCode: v.TagsCode(m.walk.opts.DelayLevels)}
-	if u == want || k < t.queue.Min() || offset < t.queue.RecreatedAtLogOffset() { // It may have been removed meanwhile.
+	if u == want || k < t.queue.Min() || offset < t.queue.RecreatedAtLogOffset() { // It may be removed by now.
 		return nil
 	}
 	return m.reportMismatch(f, u, want, due)
@@ -298,7 +298,7 @@ func (m *unitMatcher) checkUnmatchedUnit(
 	return true, w.opts.OnFinding(f)
 }
 
-// reportUnitsOfOtherQueues reports once that a queue's units point to records of other queues. Such a queue is left alone.
+// reportUnitsOfOtherQueues reports once that a queue's units point to records of other queues. It is left alone.
 func (m *unitMatcher) reportUnitsOfOtherQueues(t *queueCursor) error {
 	if t.foreignUnitsReported || queue.IsLight(t.queue.Topic()) { // Light queues always point to such records.
 		return nil

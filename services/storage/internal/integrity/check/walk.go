@@ -173,7 +173,7 @@ func isRecordHeader(b []byte, offset int64) bool {
 		int64(binary.BigEndian.Uint64(b[posOffset:])) == offset
 }
 
-// acceptRecord counts the valid record in w.view, checks its unit, and moves past it.
+// acceptRecord counts the valid record in w.currentRecord, checks its unit, and moves past it.
 func (w *walk) acceptRecord(ctx context.Context, size int64) error {
 	if err := w.reportPendingDamage(); err != nil {
 		return err

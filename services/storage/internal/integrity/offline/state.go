@@ -29,7 +29,7 @@ const (
 type savedState struct {
 	checkpoint             *checkpoint.File
 	flushedEnd             int64
-	writtenByTandem        bool // Tandem has written the checkpoint, so flushed is valid
+	writtenByTandem        bool // Tandem has written the checkpoint, so flushedEnd is valid
 	lineage                *epoch.Lineage
 	queueSummary           *summary.Summary
 	recreatedQueues        []summary.Extent

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
-// maxCreations bounds the concurrent creations for puts, and maxAhead the additional ones that Prepare begins.
+// maxCreations bounds the concurrent creations for puts, and maxAhead the additional ones of TopicCreatorIfMissing.
 const (
 	maxCreations = 64
 	maxAhead     = 32
@@ -140,7 +140,7 @@ func (v *View) awaitIfJustCreated(ctx context.Context, topic string) bool {
 	return v.State().UpToDate && v.checkExistsInConfigSync(ctx, topic) == nil && v.awaitTopic(ctx, topic, nil) == nil
 }
 
-// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
+// TopicCreatorIfMissing returns a function that creates a missing topic ahead of its put, or else nil.
 func (v *View) TopicCreatorIfMissing(topic string) func(context.Context) {
 	s := v.table.Load()
 	if s == nil {

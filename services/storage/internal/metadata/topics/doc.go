@@ -12,7 +12,7 @@
 //
 //	in the table        writers get its write queues, readers its read queues; without the permission ErrNoPermission.
 //	                    Where the storage chooses the queue, it takes one that is both
-//	in its grace time   a put that follows a route also gets the write queues from before the last change (QueueForOldRoute)
+//	in its grace time   a put that follows a route also gets the previous write queues (QueueForOldRoute)
 //	not in the table    a put has it created with the default queue count through TopicService, on the configsync that leads, and
 //	                    waits until the view has it (AutoCreate), or is refused with ErrNotFound unless the configsync has just
 //	                    got it; a get is not judged, as what was

@@ -70,10 +70,10 @@ type View struct {
 
 	failureLog       loglevel.FailureTracker
 	creations        topicCreations
-	createAheadSlots chan struct{} // has an element for each creation that Prepare began
+	createAheadSlots chan struct{} // has an element for each creation by TopicCreatorIfMissing
 
 	conns grpcx.Conns
-	mu    sync.Mutex // guards st
+	mu    sync.Mutex // guards state
 	state State
 }
 
@@ -167,7 +167,7 @@ func (v *View) checkedWriteQueues(topic string, c topicConfig) (int, error) {
 	return int(c.writeQueues), nil
 }
 
-// QueueForOldRoute reports whether a write queue was removed so recently that clients may still have it in their routes. It
+// QueueForOldRoute reports whether a write queue was removed so recently that clients may still route to it. It
 // returns the queue that takes the put, which is another one if the old queue is no longer read.
 func (v *View) QueueForOldRoute(topic string, queueID int32) (int32, bool) {
 	var c topicConfig
