@@ -138,14 +138,14 @@ type archivedNode struct{ *app }
 
 // State takes the end of the queues for Readable, which itself may lie within a record.
 func (n archivedNode) State() archiver.NodeState {
-	out := archiver.NodeState{Written: n.log.Written()}
-	out.Log = archive.Log{First: n.log.FirstOffset(), FileSize: n.log.FileSize()}
-	out.Log.Readable = max(n.dispatch.Dispatched().Load(), out.Log.First)
+	out := archiver.NodeState{WrittenMark: n.log.Written()}
+	out.CommitLog = archive.Log{First: n.log.FirstOffset(), FileSize: n.log.FileSize()}
+	out.CommitLog.Readable = max(n.dispatch.Dispatched().Load(), out.CommitLog.First)
 	st := n.role.State()
 	if !n.cfg.HA.Drill { // A drill only reads the archive, as a slave does.
 		out.IsMaster, out.Writable = st.Role.IsMaster(), st.Writable
 	}
-	out.Log.History = st.Lineage.Epochs
+	out.CommitLog.History = st.Lineage.Epochs
 	return out
 }
 

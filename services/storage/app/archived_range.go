@@ -89,7 +89,7 @@ type rangeAndCatalogue struct {
 	catalogue *catalogue.Catalogue
 }
 
-func (p rangeAndCatalogue) Recheck() { p.catalogue.Recheck() }
+func (p rangeAndCatalogue) Recheck() { p.catalogue.RequestFullSweep() }
 
 // giveUpArchive answers GiveUpArchivedPast.
 func (a *app) giveUpArchive(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error) {
@@ -128,6 +128,6 @@ func (a *app) giveUpMissing(ctx context.Context, validateOnly bool) (*storagev1.
 	}
 	a.env.Logger.WarnContext(ctx, "an operator has given up what the archive lacks",
 		"from", missing[0].From, "to", missing[len(missing)-1].To, "bytes", out.GetLogBytes())
-	a.catalogue.Recheck() // The catalogue takes the new gaps in.
+	a.catalogue.RequestFullSweep() // The catalogue takes the new gaps in.
 	return out, nil
 }

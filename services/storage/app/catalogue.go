@@ -70,7 +70,7 @@ func (n readingNode) First() int64 {
 }
 
 func (n readingNode) FileSize() int64         { return n.log.FileSize() }
-func (n readingNode) History() epochs.History { return archivedNode(n).State().Log.History }
+func (n readingNode) History() epochs.History { return archivedNode(n).State().CommitLog.History }
 func (n readingNode) EpochID() uint64         { return n.role.EpochID() }
 
 func (n readingNode) QueueFirst(topic string, queueID int32, offset int64) (int64, error) {

@@ -21,7 +21,7 @@ func (g *putGroup) prepareDedup(m *Message, c *dedup.PutCheck) error {
 	g.draft.SetPutID(m.PutID, m.FirstTry != 0)
 	c.HasPutIDs = c.HasPutIDs || m.PutID != 0
 	if m.FirstTry != 0 {
-		since := dedup.FirstTryTime(c.Now.UnixMilli(), m.FirstTry, m.Age)
+		since := dedup.EarliestFirstTryTime(c.Now.UnixMilli(), m.FirstTry, m.Age)
 		c.FirstTryTime = min(cmp.Or(c.FirstTryTime, since), since)
 	}
 	if c.Window == 0 {
@@ -37,7 +37,7 @@ func (g *putGroup) prepareDedup(m *Message, c *dedup.PutCheck) error {
 // addResendCount tells a consumed message that is sent again from the copy that was consumed, if its record has the
 // room.
 func (g *putGroup) addResendCount() {
-	props := dedup.AppendResendCount(g.sentOn[:0], g.draft.Properties)
+	props := dedup.AppendResendProperties(g.sentOn[:0], g.draft.Properties)
 	if props != nil && len(props)+record.CRCSize <= record.MaxProperties {
 		g.sentOn, g.draft.Properties = props, props
 	}

@@ -120,7 +120,7 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 			p.logSource.EndOffset, p.logSource.tailDefect))
 	}
 	if !p.tablesFromLeader {
-		r.Warnings = append(r.Warnings, p.queues.staleOffsetWarnings(p.tableSource.consumerOffsets)...)
+		r.Warnings = append(r.Warnings, p.queues.recreatedTopicWarnings(p.tableSource.consumerOffsets)...)
 	}
 	slices.Sort(r.Warnings)
 	return r, nil

@@ -55,7 +55,7 @@ func Open(fsys vfs.FS, root string) (m *Member, err error) {
 	if _, err := fsys.Stat(root); err != nil {
 		return nil, ErrNoLog.WithMsg("there is no folder %s", root).WithRemedy("correct its name")
 	}
-	for _, step := range []func() error{m.findLogFiles, m.findLogEnd, m.readTables} {
+	for _, step := range []func() error{m.findLogFiles, m.findLogEnd, m.checkTopicsAndReadOffsets} {
 		if err := step(); err != nil {
 			return nil, errors.Join(fmt.Errorf("%s: %w", root, err), m.Close())
 		}
@@ -167,7 +167,7 @@ func (m *Member) findLogEnd() error {
 	return ErrDamaged.WithMsg("the log has no sound message: %s", m.tailDefect)
 }
 
-func (m *Member) readTables() error {
+func (m *Member) checkTopicsAndReadOffsets() error {
 	topics, err := shape.Topics(m.fsys, m.Root)
 	if err == nil {
 		m.consumerOffsets, err = shape.ConsumerOffsets(m.fsys, m.Root)

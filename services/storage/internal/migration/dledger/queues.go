@@ -179,8 +179,8 @@ func (qs *queueChecker) warnings(consumed map[string]map[int64]int64) (all []str
 	return all
 }
 
-// staleOffsetWarnings names the offsets of a follower that may count the messages of a deleted topic.
-func (qs *queueChecker) staleOffsetWarnings(consumed map[string]map[int64]int64) (all []string) {
+// recreatedTopicWarnings names the offsets of a follower that may count the messages of a deleted topic.
+func (qs *queueChecker) recreatedTopicWarnings(consumed map[string]map[int64]int64) (all []string) {
 	for name := range consumed {
 		if topic, group, _ := strings.Cut(name, "@"); qs.supersededRecordCounts[topic] > 0 {
 			all = append(all, fmt.Sprintf("group %s may skip messages of %s: the tables are not known to be the leader's, and "+

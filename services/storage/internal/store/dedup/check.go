@@ -42,7 +42,7 @@ func (c *PutCheck) Reset() {
 type Put struct {
 	Topic  string
 	Window time.Duration // the topic's deduplication window, or 0
-	// HasPutIDs says that the records have put ids. FirstTryTime is not 0 for a retry: see the function of that name.
+	// HasPutIDs says that the records have put ids. EarliestFirstTryTime is not 0 for a retry: see the function of that name.
 	HasPutIDs    bool
 	FirstTryTime int64
 	Now          time.Time
@@ -197,7 +197,7 @@ func (f *Filter) findInWindow(c *PutCheck, records [][]byte) {
 		if earlier != nil && len(equal) < maxEqual {
 			earlier[hash] = append(equal, i)
 		}
-		if duplicate := f.duplicateInWindow(c, hash); duplicate.FirstCopy != nil {
+		if duplicate := f.findWindowCopyByHash(c, hash); duplicate.FirstCopy != nil {
 			c.setDuplicate(i, len(records), duplicate)
 		} else {
 			c.newRecordHashes = append(c.newRecordHashes, hash)
@@ -205,8 +205,8 @@ func (f *Filter) findInWindow(c *PutCheck, records [][]byte) {
 	}
 }
 
-// duplicateInWindow looks for the first copy of c.view, which has that hash.
-func (f *Filter) duplicateInWindow(c *PutCheck, hash uint64) Duplicate {
+// findWindowCopyByHash looks for the first copy of c.view, which has that hash.
+func (f *Filter) findWindowCopyByHash(c *PutCheck, hash uint64) Duplicate {
 	w, v := &f.windowIndex, &c.currentRecord
 	if c.candidateOffsets = w.table.find(c.candidateOffsets[:0], hash, c.Now.Unix()); len(c.candidateOffsets) == 0 {
 		return Duplicate{}
@@ -239,7 +239,7 @@ func (f *Filter) IndexStored(c *PutCheck, stored [][]byte) {
 		// If the record is the next one that the window lacks, adding it here spares the next put a read of the log.
 		if len(c.newRecordHashes) == len(stored) && v.PhysicalOffset == w.scannedTo {
 			w.add(c.newRecordHashes[i], v, w.windows.ByTopic[c.Topic], now)
-			w.scannedTo, w.lastRecord = w.scannedTo+int64(v.Size), fingerprintOf(v)
+			w.scannedTo, w.lastRecord = w.scannedTo+int64(v.Size), recordFingerprintOf(v)
 		}
 	}
 }

@@ -42,7 +42,7 @@ type recordFingerprint struct {
 	bodyCRC           uint32
 }
 
-func fingerprintOf(v *record.View) recordFingerprint {
+func recordFingerprintOf(v *record.View) recordFingerprint {
 	return recordFingerprint{v.PhysicalOffset, v.StoreTimestamp, v.BodyCRC}
 }
 
@@ -171,7 +171,7 @@ func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ f
 	numbers, entries := f.list()
 	f.onDisk, f.lastHeader, f.latestUnsavedExpiry = nil, fileHeader{}, 0
 	total, first := int64(0), len(numbers) // The files before first do not fit into the table.
-	for ; first > 0 && total < t.capacity(); first-- {
+	for ; first > 0 && total < t.guaranteedCapacity(); first-- {
 		total += entries[first-1]
 	}
 	buffer := new([]byte)

@@ -192,7 +192,7 @@ func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
 	// The repeat is held up for a minute, and its age says nothing of that.
 	for _, stall := range []time.Duration{0, time.Minute + time.Second} {
 		r.check.Put = Put{HasPutIDs: true, Now: r.now.Add(stall)}
-		r.check.FirstTryTime = FirstTryTime(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
+		r.check.FirstTryTime = EarliestFirstTryTime(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
 		if from := r.putIDs.searchStartOffset(r.check.FirstTryTime); from > first[0] ||
 			r.log.End()-from > r.log.End()/8 {
 			t.Errorf("after %v the reading begins at %d of %d", stall, from, r.log.End())

@@ -36,10 +36,10 @@ func originalTopic(v *record.View) []byte {
 	return v.Topic
 }
 
-// AppendResendCount appends the properties with which a send to a topic with a window is stored, if it is a message
+// AppendResendProperties appends the properties with which a send to a topic with a window is stored, if it is a message
 // that was consumed or looked up and is sent again; else it returns nil. Its sender may have changed nothing, and so a
 // count tells it from the copy that was read. A client's retry of the send gets the same count.
-func AppendResendCount(dst, props []byte) []byte {
+func AppendResendProperties(dst, props []byte) []byte {
 	if !bytes.Contains(props, []byte(record.PropertyConsumed)) && !bytes.Contains(props, []byte(propertyRegion)) {
 		return nil
 	}

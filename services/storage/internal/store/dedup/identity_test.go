@@ -87,7 +87,7 @@ func TestOnlyAConsumedMessageIsCounted(t *testing.T) {
 		"CLUSTER=c MSG_REGION=r":                            "CLUSTER=c MSG_REGION=r TANDEM_SENT_ON=1", // it was looked up
 		"TANDEM_SENT_ON=x MAX_OFFSET=1":                     "MAX_OFFSET=1 TANDEM_SENT_ON=1",
 	} {
-		got := AppendResendCount(nil, propertiesOf(properties))
+		got := AppendResendProperties(nil, propertiesOf(properties))
 		if (got == nil) != (want == "") || got != nil && !bytes.Equal(got, propertiesOf(want)) {
 			t.Errorf("%s: %q", properties, got)
 		}
@@ -99,7 +99,7 @@ func TestAnIdentityAllocatesNothing(t *testing.T) {
 	buffer := make([]byte, 0, 1024)
 	if n := testing.AllocsPerRun(10, func() {
 		appendIdentity(buffer, v.Topic, v)
-		AppendResendCount(buffer, v.Properties)
+		AppendResendProperties(buffer, v.Properties)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
 	}

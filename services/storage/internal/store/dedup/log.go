@@ -65,7 +65,7 @@ func (r logReader) withRecord(offset int64, maxSize int, f func(*record.View)) {
 
 // fingerprintAt returns the identity of the record at a log offset, or the zero value if there is none.
 func (r logReader) fingerprintAt(offset int64) (a recordFingerprint) {
-	r.withRecord(offset, math.MaxInt, func(v *record.View) { a = fingerprintOf(v) })
+	r.withRecord(offset, math.MaxInt, func(v *record.View) { a = recordFingerprintOf(v) })
 	return a
 }
 

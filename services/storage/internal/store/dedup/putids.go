@@ -26,9 +26,9 @@ const (
 	maxStall = 120_000
 )
 
-// FirstTryTime returns the store time from which on the first try of a put can be in the log. The caller says when that
+// EarliestFirstTryTime returns the store time from which on the first try of a put can be in the log. The caller says when that
 // try began and how long ago; the two differ where the retry was held up. All are in ms.
-func FirstTryTime(now, began, age int64) int64 {
+func EarliestFirstTryTime(now, began, age int64) int64 {
 	latest := now - min(max(age, 0), now)
 	return max(min(began, latest), latest-maxStall) - clockSlack
 }

@@ -112,7 +112,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 	c, topic := &r.check, p.messages[0].topic
 	c.Put = Put{Topic: topic, Window: r.WindowLength(topic), HasPutIDs: p.id != 0, Now: r.now}
 	if !p.began.IsZero() {
-		c.FirstTryTime = FirstTryTime(r.now.UnixMilli(), p.began.UnixMilli(), r.now.Sub(p.began).Milliseconds())
+		c.FirstTryTime = EarliestFirstTryTime(r.now.UnixMilli(), p.began.UnixMilli(), r.now.Sub(p.began).Milliseconds())
 	}
 	var records, fresh [][]byte
 	for i, m := range p.messages {

@@ -74,8 +74,10 @@ func newTable(memory int64) *table {
 	return &table{maxSlotsPerShard: int(max(memory/MinMemory, 1)) * pageSlots, maxPerHash: maxEqual}
 }
 
-// capacity returns how many entries the table keeps at least.
-func (t *table) capacity() int64 { return int64(t.maxSlotsPerShard) * shardCount * keptLoad / 100 }
+// guaranteedCapacity returns how many entries the table keeps at least.
+func (t *table) guaranteedCapacity() int64 {
+	return int64(t.maxSlotsPerShard) * shardCount * keptLoad / 100
+}
 
 func (t *table) shardOf(hash uint64) *shard { return &t.shards[hash>>shardShift] }
 

@@ -89,11 +89,11 @@ func (w *windowIndex) applyWindows(windows *Windows, now time.Time) {
 		w.backfillRange = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.scannedTo}
 		w.backfillWaitDeadline = now.Add(timeout)
 	}
-	w.finishBackfill()
+	w.finishBackfillIfDone()
 }
 
-// finishBackfill records that all windows are complete, if the backfill is done.
-func (w *windowIndex) finishBackfill() {
+// finishBackfillIfDone records that all windows are complete, if the backfill is done.
+func (w *windowIndex) finishBackfillIfDone() {
 	if w.backfillRange.done() {
 		w.indexedWindows = w.windows.ByTopic
 		w.backfilledWindows.Store(w.windows)
@@ -110,7 +110,7 @@ func (w *windowIndex) load(now int64) {
 	w.lastRecord, w.indexedWindows = saved.lastRecord, saved.indexedWindows
 	w.table.evictedBelowOffset = max(w.table.evictedBelowOffset, saved.evictedBelowOffset)
 	// After the bound on memory was raised, what it has evicted is read from the log again.
-	if w.table.usedSlots < w.table.capacity()*3/4 {
+	if w.table.usedSlots < w.table.guaranteedCapacity()*3/4 {
 		age := time.Duration(now-w.log.fingerprintAt(w.table.evictedBelowOffset).storeTime/1000) * time.Second
 		if w.table.evictedBelowOffset > 0 && age <= longestWindow(w.indexedWindows) {
 			w.indexedWindows = nil
@@ -143,7 +143,7 @@ func (w *windowIndex) readNewRecords(end int64, now time.Time) (more bool) {
 		return false
 	}
 	w.scannedTo, more = w.log.scan(logRange{w.scannedTo, end}, func(v *record.View) {
-		w.lastRecord = fingerprintOf(v)
+		w.lastRecord = recordFingerprintOf(v)
 		w.addIfInWindow(v, now.Unix(), nil)
 	})
 	return more && w.scannedTo < end
@@ -156,11 +156,11 @@ func (w *windowIndex) readBackfill(now time.Time) (more bool) {
 	}
 	w.backfillRange.pos, more = w.log.scan(w.backfillRange, func(v *record.View) {
 		if v.PhysicalOffset >= w.lastRecord.offset {
-			w.lastRecord = fingerprintOf(v)
+			w.lastRecord = recordFingerprintOf(v)
 		}
 		w.addIfInWindow(v, now.Unix(), w.indexedWindows)
 	})
-	w.finishBackfill()
+	w.finishBackfillIfDone()
 	return more && !w.backfillRange.done()
 }
 

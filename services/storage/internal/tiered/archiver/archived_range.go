@@ -26,7 +26,7 @@ type RangeTracker interface {
 func (s *session) updateProgress(k *bucketInventory, l archive.Log) {
 	p := &s.progress
 	p.measure(k, l)
-	if s.opts.ArchivedRange != nil && p.measured && k.archiveStartTime() != 0 && p.segmentsEnd >= l.First {
+	if s.opts.ArchivedRange != nil && p.measured && k.archiveCreatedAt() != 0 && p.segmentsEnd >= l.First {
 		s.opts.ArchivedRange.Extend(s.epoch, archive.Range{From: min(p.start, p.segmentsEnd), To: p.segmentsEnd})
 	}
 }
@@ -40,7 +40,7 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 	}
 	var history epochs.History
 	var began int64
-	err := s.withInventory(func(k *bucketInventory, l archive.Log) { history, began = l.History, k.archiveStartTime() })
+	err := s.withInventory(func(k *bucketInventory, l archive.Log) { history, began = l.History, k.archiveCreatedAt() })
 	if err != nil || began == 0 {
 		return errNotBegun
 	}

@@ -26,10 +26,10 @@ const roleChecksPerInterval = 5
 
 // NodeState is a snapshot of the node's log and role.
 type NodeState struct {
-	// Log describes the commit log. Its Readable is the end of a record, and was read before its epoch history.
-	Log archive.Log
-	// Written is the watermark of the log's end. A truncation closes it.
-	Written *watermark.Mark
+	// CommitLog describes the commit log. Its Readable is the end of a record, and was read before its epoch history.
+	CommitLog archive.Log
+	// WrittenMark is the watermark of the log's end. A truncation closes it.
+	WrittenMark *watermark.Mark
 	// IsMaster is the node's role, and Writable says that it takes sends.
 	IsMaster, Writable bool
 }
@@ -109,11 +109,11 @@ func New(o Options) (*Archiver, error) {
 func (a *Archiver) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		st := a.opts.Node.State()
-		if len(st.Log.History) == 0 {
+		if len(st.CommitLog.History) == 0 {
 			backoff.Sleep(ctx, a.opts.UploadInterval/roleChecksPerInterval)
 			continue
 		}
-		s := a.nextSession(st)
+		s := a.makeNextSession(st)
 		a.session.Store(s)
 		s.run(ctx)
 		a.session.Store(nil)
@@ -121,9 +121,9 @@ func (a *Archiver) Run(ctx context.Context) error {
 	return nil
 }
 
-// nextSession makes the session for a state that has an epoch. It keeps the indexes that the last session has read.
-func (a *Archiver) nextSession(st NodeState) *session {
-	log := remote.Log{Cluster: a.opts.Cluster, Broker: a.opts.Broker, ID: st.Log.History[0].ID}
+// makeNextSession makes the session for a state that has an epoch. It keeps the indexes that the last session has read.
+func (a *Archiver) makeNextSession(st NodeState) *session {
+	log := remote.Log{Cluster: a.opts.Cluster, Broker: a.opts.Broker, ID: st.CommitLog.History[0].ID}
 	objects := remote.New(a.opts.Bucket, log)
 	if a.lastSession != nil && a.lastSession.logID == log.ID {
 		objects = a.lastSession.archive
@@ -136,14 +136,14 @@ func (a *Archiver) nextSession(st NodeState) *session {
 // returned, and gives up when ctx ends, or at once if uploads have been failing.
 func (a *Archiver) UploadAtShutdown(ctx context.Context) {
 	st, s := a.opts.Node.State(), a.lastSession
-	if !st.Writable || len(st.Log.History) == 0 {
+	if !st.Writable || len(st.CommitLog.History) == 0 {
 		return
 	}
 	if s == nil || !s.isMaster() || !s.matchesNodeState(st) {
-		s = a.nextSession(st)
+		s = a.makeNextSession(st)
 	}
 	if err := s.uploadLogEnd(ctx); err != nil && !errors.Is(err, errLogChanged) &&
-		s.progress.archivedUpTo < st.Log.Readable {
+		s.progress.archivedUpTo < st.CommitLog.Readable {
 		a.opts.Log.WarnContext(ctx, "the node stops, and the archive may lack the end of its log", "error", err,
 			"remedy", "keep the nodes' folders until a master has started again and has uploaded it")
 	}
@@ -152,7 +152,7 @@ func (a *Archiver) UploadAtShutdown(ctx context.Context) {
 // RemovableUpTo returns the offset, at most due, below which the node may remove its files. It does not wait: what the
 // node has yet to see in the archive, it looks for in the background.
 func (a *Archiver) RemovableUpTo(due int64) int64 {
-	first := a.opts.Node.State().Log.First
+	first := a.opts.Node.State().CommitLog.First
 	a.initialFirstOffset.CompareAndSwap(-1, first)
 	if s := a.session.Load(); s != nil {
 		return s.removableUpTo(first, due)

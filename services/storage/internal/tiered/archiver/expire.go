@@ -59,7 +59,7 @@ func (s *session) expire(ctx context.Context) error {
 	if err != nil || !listed {
 		return errLogChanged
 	}
-	if p.topicRetentions.retentions, err = s.currentRetentions(ctx); err != nil { // The restorePointWriter reports it.
+	if p.topicRetentions.retentions, err = s.leaderRetentions(ctx); err != nil { // The restorePointWriter reports it.
 		return errLogChanged
 	}
 	p.shortestRetention, _ = p.topicRetentions.shortestAndLongest()
@@ -247,7 +247,7 @@ func (p *expiryPass) readPackList(ctx context.Context, n archive.Name) ([]archiv
 // markAndDelete expires those objects of a listing that pass a test. The inventory does not need the new deletion
 // markers, as they never name the only copy of bytes that the local log still needs in the archive.
 func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test func(archive.Name) bool) error {
-	l.Marked = filterMarkedNames(l.Marked, test)
+	l.Marked = keepMarkedNamesIf(l.Marked, test)
 	// The restore window must begin where it did when the indexes were read. Otherwise a pack could be deleted without
 	// an entry in the record of expiry.
 	at := nowMillis()
@@ -267,7 +267,7 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 	}
 	for _, n := range remove {
 		if n.Kind == archive.KindPack { // A pass can last for hours, and a longer retention must save what is left.
-			if topics, err := p.currentRetentions(ctx); err != nil || !maps.Equal(topics.overrides, p.topicRetentions.overrides) {
+			if topics, err := p.leaderRetentions(ctx); err != nil || !maps.Equal(topics.overrides, p.topicRetentions.overrides) {
 				return errLogChanged
 			}
 		}

@@ -20,9 +20,9 @@ type expiryRecord struct {
 	archive.Expired
 	// mergedRecords has the records of other masters that it includes, and is nil before the first pass.
 	mergedRecords map[archive.Name]bool
-	// savedBody is the body that the archive has, and lastWriteTime is when this master last tried to write one.
-	savedBody     []byte
-	lastWriteTime int64
+	// savedBody is the body that the archive has, and lastWriteAttempt is when this master last tried to write one.
+	savedBody        []byte
+	lastWriteAttempt int64
 }
 
 // loadExpiryRecord merges the records of other masters, and finds out whether this master's record must be written.
@@ -45,9 +45,9 @@ func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
 	}
 	e.mergedRecords = others
 	listed := slices.ContainsFunc(p.nonSegmentObjects.Names, func(n archive.Name) bool {
-		return n.Kind == archive.KindExpired && n.Epoch == p.epoch && n.Time == e.lastWriteTime
+		return n.Kind == archive.KindExpired && n.Epoch == p.epoch && n.Time == e.lastWriteAttempt
 	})
-	if !listed || nowMillis()-e.lastWriteTime > p.opts.toRealTime(expiryRecordMaxAge).Milliseconds() {
+	if !listed || nowMillis()-e.lastWriteAttempt > p.opts.toRealTime(expiryRecordMaxAge).Milliseconds() {
 		e.savedBody = nil
 	}
 	return nil
@@ -78,9 +78,9 @@ func (p *expiryPass) saveExpiryRecord(ctx context.Context, deleted []archive.Nam
 	if e.IsZero() || bytes.Equal(body, e.savedBody) {
 		return nil
 	}
-	e.lastWriteTime = max(nowMillis(), e.lastWriteTime+1)
+	e.lastWriteAttempt = max(nowMillis(), e.lastWriteAttempt+1)
 	_, size, err := p.archive.Write(ctx,
-		archive.Name{Kind: archive.KindExpired, Epoch: p.epoch, Time: e.lastWriteTime}, body)
+		archive.Name{Kind: archive.KindExpired, Epoch: p.epoch, Time: e.lastWriteAttempt}, body)
 	if err != nil {
 		return err
 	}

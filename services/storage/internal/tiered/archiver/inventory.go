@@ -76,9 +76,9 @@ func withoutTopics(packs []archive.Pack) []archive.Pack {
 	return packs
 }
 
-// filterMarkedNames returns the deletion markers with only the names that pass a test. Each marker keeps its first
+// keepMarkedNamesIf returns the deletion markers with only the names that pass a test. Each marker keeps its first
 // name, as an empty marker would count as unread.
-func filterMarkedNames(
+func keepMarkedNamesIf(
 	all map[archive.Name][]archive.Name, test func(archive.Name) bool,
 ) map[archive.Name][]archive.Name {
 	kept := map[archive.Name][]archive.Name{}
@@ -128,7 +128,7 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 		gaps = slices.DeleteFunc(gaps, func(n archive.Name) bool { _, has := listing.Sizes[n]; return has })
 		listing.Names = append(listing.Names, gaps...)
 	}
-	listing.Marked = filterMarkedNames(listing.Marked,
+	listing.Marked = keepMarkedNamesIf(listing.Marked,
 		func(n archive.Name) bool { _, has := listing.Sizes[n]; return has })
 	for _, packs := range listing.Packs {
 		withoutTopics(packs)

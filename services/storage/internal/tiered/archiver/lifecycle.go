@@ -134,8 +134,8 @@ func (s *session) readEpochHistory(
 // old as the master's start, and both the next master and a restore of the latest state need it.
 type coldEpochObjectCopier struct {
 	*session
-	// restorePointTime is the time of the newest restore point when the object was last read.
-	restorePointTime, readAt, copiedAt time.Time
+	// pointTimeAtRead is the time of the newest restore point when the object was last read.
+	pointTimeAtRead, readAt, copiedAt time.Time
 }
 
 func (e *coldEpochObjectCopier) step(ctx context.Context) error {
@@ -143,7 +143,7 @@ func (e *coldEpochObjectCopier) step(ctx context.Context) error {
 		return nil
 	}
 	point := e.publishedStatus.Load().progress.newestPointTime
-	if point.Equal(e.restorePointTime) && time.Since(e.readAt) < epochCopyInterval {
+	if point.Equal(e.pointTimeAtRead) && time.Since(e.readAt) < epochCopyInterval {
 		return nil
 	}
 	var own []archive.Name
@@ -175,6 +175,6 @@ func (e *coldEpochObjectCopier) step(ctx context.Context) error {
 	} else if time.Since(e.copiedAt) >= epochCopyInterval { // The warning stays for a day, as other objects turn cold too.
 		e.setWarning(coldEpoch, errorCount{})
 	}
-	e.restorePointTime, e.readAt = point, time.Now()
+	e.pointTimeAtRead, e.readAt = point, time.Now()
 	return nil
 }

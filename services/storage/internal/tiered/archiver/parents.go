@@ -42,7 +42,7 @@ func (p *parentPinner) step(ctx context.Context) error {
 	// A group that cannot write its own archive pins nothing: it is a restore drill, or reports that failure.
 	var begun, restored bool
 	err := p.withInventory(func(k *bucketInventory, l archive.Log) {
-		begun, restored = k.archiveStartTime() != 0, l.First > 0
+		begun, restored = k.archiveCreatedAt() != 0, l.First > 0
 	})
 	if err != nil || !restored {
 		return err
@@ -65,7 +65,7 @@ func (p *parentPinner) step(ctx context.Context) error {
 
 // longestRetention returns the longest retention of any topic within the restore window. In doubt that is for ever.
 func (p *parentPinner) longestRetention(ctx context.Context) int64 {
-	present, err := p.currentRetentions(ctx)
+	present, err := p.leaderRetentions(ctx)
 	if err != nil {
 		return archive.End
 	}
@@ -79,7 +79,7 @@ func (p *parentPinner) longestRetention(ctx context.Context) int64 {
 		return archive.End
 	}
 	_, longest := present.shortestAndLongest()
-	for _, keep := range topics.longestInWindow {
+	for _, keep := range topics.longerFormerMillis {
 		longest = max(longest, keep)
 	}
 	return longest

@@ -126,7 +126,7 @@ func (p *segmentWriter) repairArchive(ctx context.Context) {
 	var ready bool
 	var log archive.Log
 	_ = p.withInventory(func(k *bucketInventory, l archive.Log) { // If the session has ended, the next one repairs.
-		log, ready = l, k.archiveStartTime() != 0 && l.Readable >= l.History.Last().Start
+		log, ready = l, k.archiveCreatedAt() != 0 && l.Readable >= l.History.Last().Start
 	})
 	if !ready || p.stopping {
 		return

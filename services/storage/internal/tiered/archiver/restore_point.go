@@ -25,8 +25,8 @@ const (
 // restorePointWriter is the task that takes and uploads restore points.
 type restorePointWriter struct {
 	*session
-	// lastPoint is the newest restore point, with the versions of its tables. pendingBody is nil after its upload.
-	lastPoint         archive.Name
+	// lastBuiltPoint is the newest restore point, with the versions of its tables. pendingBody is nil after its upload.
+	lastBuiltPoint    archive.Name
 	lastPointVersions TableVersions
 	pendingBody       []byte
 
@@ -60,7 +60,7 @@ func (p *restorePointWriter) step(ctx context.Context) error {
 }
 
 func (p *restorePointWriter) buildPointIfDue(ctx context.Context) error {
-	age := time.Duration(nowMillis()-p.lastPoint.Time) * time.Millisecond
+	age := time.Duration(nowMillis()-p.lastBuiltPoint.Time) * time.Millisecond
 	var listed, hasPoint bool
 	var log archive.Range
 	err := p.withInventory(func(k *bucketInventory, l archive.Log) {
@@ -77,11 +77,11 @@ func (p *restorePointWriter) buildPointIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed := log != p.lastPoint.Range || v.Offsets != p.lastPointVersions.Offsets ||
+	changed := log != p.lastBuiltPoint.Range || v.Offsets != p.lastPointVersions.Offsets ||
 		v.AckProgressVersion != p.lastPointVersions.AckProgressVersion
 	urgent := v.TopicsAndGroups != p.lastPointVersions.TopicsAndGroups || v.Accounts != p.lastPointVersions.Accounts ||
 		v.GroupStartsVersion != p.lastPointVersions.GroupStartsVersion
-	if p.lastPoint.Kind != "" && hasPoint && !urgent &&
+	if p.lastBuiltPoint.Kind != "" && hasPoint && !urgent &&
 		(!changed || age.Abs() < min(pointInterval, 6*p.opts.UploadInterval)) {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (p *restorePointWriter) buildPointIfDue(ctx context.Context) error {
 	if after, err := p.tableVersions(ctx); err != nil || after.ConfigSyncStartTime != v.ConfigSyncStartTime {
 		return cmp.Or(err, errLogChanged)
 	}
-	p.lastPoint, p.lastPointVersions, p.pendingBody, p.lastPointAccounts = n, v, src.point.Encode(), src.point.Accounts
+	p.lastBuiltPoint, p.lastPointVersions, p.pendingBody, p.lastPointAccounts = n, v, src.point.Encode(), src.point.Accounts
 	return nil
 }
 
@@ -112,17 +112,17 @@ func (s *session) tableVersions(ctx context.Context) (TableVersions, error) {
 func (p *restorePointWriter) uploadIfLogArchived(ctx context.Context) error {
 	var covered bool
 	err := p.withInventory(func(k *bucketInventory, l archive.Log) {
-		covered = k.isFresh() && k.MayWrite(l, p.lastPoint)
+		covered = k.isFresh() && k.MayWrite(l, p.lastBuiltPoint)
 		first := l.First
-		if l.First = p.lastPoint.From; !covered && k.isFresh() && !k.MayRemove(l, first) {
-			p.lastPoint, p.pendingBody = archive.Name{}, nil // A part of its range is lost.
+		if l.First = p.lastBuiltPoint.From; !covered && k.isFresh() && !k.MayRemove(l, first) {
+			p.lastBuiltPoint, p.pendingBody = archive.Name{}, nil // A part of its range is lost.
 		}
 		p.progress.restorePointPending = !covered
 	})
 	if err != nil || !covered {
 		return err
 	}
-	if err := p.uploadObject(ctx, p.lastPoint, p.pendingBody); err != nil {
+	if err := p.uploadObject(ctx, p.lastBuiltPoint, p.pendingBody); err != nil {
 		return err
 	}
 	p.pendingBody = nil

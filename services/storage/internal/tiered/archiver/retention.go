@@ -79,8 +79,8 @@ func (s *session) readRetentions(ctx context.Context) (*retentions, error) {
 	return s.retentionsOf(topics), nil
 }
 
-// currentRetentions fails unless the tables are current. It reads the topics only if they have changed.
-func (s *session) currentRetentions(ctx context.Context) (*retentions, error) {
+// leaderRetentions fails unless the tables are current. It reads the topics only if they have changed.
+func (s *session) leaderRetentions(ctx context.Context) (*retentions, error) {
 	ctx, cancel := context.WithTimeout(ctx, tablesTimeout)
 	defer cancel()
 	v, err := s.tableVersions(ctx)
@@ -113,7 +113,7 @@ func (s *session) bestEffortRetentions(ctx context.Context, wait time.Duration) 
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	if s.isMaster() {
-		if r, err := s.currentRetentions(ctx); err == nil {
+		if r, err := s.leaderRetentions(ctx); err == nil {
 			return r, true
 		}
 	}

@@ -63,7 +63,7 @@ func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 			if got := w.kept(m.end() / fileSize); !maps.Equal(got, want) {
 				w.Errorf("after %d days the topics begin in the files %v, want %v", m.end()/fileSize, got, want)
 			}
-			w.restores(m, m.State().Log.First)
+			w.restores(m, m.State().CommitLog.First)
 		}
 		live(12, map[string]int64{"A": 5, "B": 3, "C": 0, "D": 0})
 		// The longer time saves what is marked already, and the deleted topic keeps the time that its indexes note.

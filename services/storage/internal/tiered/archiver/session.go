@@ -64,16 +64,16 @@ func (s *session) publishAndUnlock() {
 
 func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 	s := &session{
-		Archiver: a, archive: objects, logID: st.Log.History[0].ID, writtenMark: st.Written, startedAt: time.Now(),
-		firstEpoch: st.Log.History[0].Key(),
+		Archiver: a, archive: objects, logID: st.CommitLog.History[0].ID, writtenMark: st.WrittenMark, startedAt: time.Now(),
+		firstEpoch: st.CommitLog.History[0].Key(),
 		wakeUpload: syncx.NewWakeup(), wakeSegmentWriter: syncx.NewWakeup(), wakePointWriter: syncx.NewWakeup(),
-		pacer:           backlogPacer{rate: a.opts.BacklogBytesPerSecond, readable: st.Log.Readable},
+		pacer:           backlogPacer{rate: a.opts.BacklogBytesPerSecond, readable: st.CommitLog.Readable},
 		pointRetentions: restorePointRetentions{lock: syncx.NewLock(), newestPointTimes: map[topicRetention]int64{}},
 	}
 	s.size.uploadsCountedSince = s.startedAt.UnixMilli()
 	s.publishedStatus.Store(&statusData{})
 	if st.Writable {
-		s.epoch = st.Log.History.Last().Key()
+		s.epoch = st.CommitLog.History.Last().Key()
 	}
 	return s
 }
@@ -82,7 +82,7 @@ func (s *session) isMaster() bool { return s.epoch != epochs.Key{} }
 
 // matchesNodeState reports whether a state belongs to the session. A master that refuses sends for a while keeps it.
 func (s *session) matchesNodeState(st NodeState) bool {
-	h := st.Log.History
+	h := st.CommitLog.History
 	if s.isMaster() {
 		return st.IsMaster && h.Last().Key() == s.epoch && s.writtenMark.Err() == nil
 	}
@@ -180,14 +180,14 @@ func (s *session) withInventory(f func(k *bucketInventory, l archive.Log)) error
 		return errLogChanged
 	}
 	if s.isMaster() { // A rebuild of the queues must not lower Readable either.
-		s.highestReadable = max(s.highestReadable, st.Log.Readable)
-		st.Log.Readable = s.highestReadable
+		s.highestReadable = max(s.highestReadable, st.CommitLog.Readable)
+		st.CommitLog.Readable = s.highestReadable
 	}
-	st.Log.History = withEmptyEpochs(st.Log.History, s.inventory.archivedEpochs)
+	st.CommitLog.History = withEmptyEpochs(st.CommitLog.History, s.inventory.archivedEpochs)
 	if s.opts.ArchivedRange != nil {
 		s.inventory.Had = s.opts.ArchivedRange.Archived()
 	}
-	f(&s.inventory, st.Log)
+	f(&s.inventory, st.CommitLog)
 	return nil
 }
 

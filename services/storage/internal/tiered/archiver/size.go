@@ -31,7 +31,7 @@ func (s *session) measureSize(ctx context.Context) error {
 	if at.isComplete {
 		return nil
 	}
-	listed, readable := 0, s.opts.Node.State().Log.Readable
+	listed, readable := 0, s.opts.Node.State().CommitLog.Readable
 	err := s.archive.Walk(ctx, at.lastCountedKey, func(key string, bytes int64) bool {
 		s.mu.Lock()
 		if s.size.uploadsCountedSince != at.uploadsCountedSince { // The archive was emptied; the next step starts over.
@@ -48,7 +48,7 @@ func (s *session) measureSize(ctx context.Context) error {
 		}
 		s.recordTaskResult(taskSize, nil)
 		pause, was := idlePause, readable
-		if readable = s.opts.Node.State().Log.Readable; readable > was {
+		if readable = s.opts.Node.State().CommitLog.Readable; readable > was {
 			pause = s.opts.UploadInterval
 		}
 		return backoff.Sleep(ctx, pause)

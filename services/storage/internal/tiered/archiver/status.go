@@ -120,8 +120,8 @@ func (s *session) checkForOtherMaster() {
 	}
 }
 
-// archiveStartTime returns the time of the archive's first epoch object.
-func (k *bucketInventory) archiveStartTime() int64 {
+// archiveCreatedAt returns the time of the archive's first epoch object.
+func (k *bucketInventory) archiveCreatedAt() int64 {
 	var first archive.Name
 	for _, n := range k.Names {
 		// Of two objects for one epoch, the writer may know only the later one.
@@ -172,7 +172,7 @@ func (p *uploadProgress) measure(k *bucketInventory, l archive.Log) {
 		p.newestPointTime = time.UnixMilli(k.Points(l.History)[0].Time)
 	}
 	p.start, p.gaps = 0, nil
-	began := k.archiveStartTime()
+	began := k.archiveCreatedAt()
 	for _, gap := range archive.CoverOf(l.History, k.Names, archive.KindGap) {
 		// A master at a new address repeats the first gap with a later time, until the old objects arrive.
 		if last := len(p.gaps) - 1; gap.Object.Time <= began || gap.To <= k.Had.From {
@@ -208,9 +208,9 @@ func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	}
 	out.Uploads, out.Leads, out.SizeBytes = true, p.isNewestMaster, shown.size.bytes
 	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.archivedUpTo, p.start, timestampOrNil(p.newestPointTime)
-	out.BehindBytes = max(st.Log.Readable-max(p.archivedUpTo, st.Log.First), 0)
+	out.BehindBytes = max(st.CommitLog.Readable-max(p.archivedUpTo, st.CommitLog.First), 0)
 	until := p.archivedUntilTime
-	if p.measured && p.archivedUpTo >= st.Log.Readable {
+	if p.measured && p.archivedUpTo >= st.CommitLog.Readable {
 		until = time.Now()
 	}
 	out.CompleteUntil, out.Behind = timestampOrNil(until), durationpb.New(0)

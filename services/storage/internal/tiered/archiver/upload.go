@@ -102,7 +102,7 @@ func (u *uploader) refreshInventoryIfNeeded(ctx context.Context) (backlog int64,
 	intervals := time.Since(u.epochsCheckedAt) / u.opts.UploadInterval
 	if err == nil && (fresh && busy && intervals >= every || !busy && intervals >= idleMasterCheckIntervals) {
 		var intact bool
-		intact, err = u.refreshEpochObjects(ctx)
+		intact, err = u.relistEpochObjects(ctx)
 		fresh, wanted = fresh && intact, wanted || !intact
 	}
 	if err == nil && (u.deletionMarkerErr != nil || !fresh && (busy || wanted)) {
@@ -119,8 +119,8 @@ func (u *uploader) refreshInventoryIfNeeded(ctx context.Context) (backlog int64,
 	return backlog, err
 }
 
-// refreshEpochObjects learns of other masters. It reports false if the bucket has lost what the node knows it to have.
-func (u *uploader) refreshEpochObjects(ctx context.Context) (intact bool, err error) {
+// relistEpochObjects learns of other masters. It reports false if the bucket has lost what the node knows it to have.
+func (u *uploader) relistEpochObjects(ctx context.Context) (intact bool, err error) {
 	epochs, err := u.listObjects(ctx, archive.KindEpoch)
 	if err != nil {
 		return false, err
@@ -152,10 +152,10 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 	var emptied, ahead bool
 	seen := n
 	if err := u.withInventory(func(k *bucketInventory, l archive.Log) {
-		if k.archiveStartTime() == 0 && u.hasUploaded { // The bucket has lost objects that were counted.
+		if k.archiveCreatedAt() == 0 && u.hasUploaded { // The bucket has lost objects that were counted.
 			u.size = archiveSize{uploadsCountedSince: n.Time}
 		}
-		emptied = k.archiveStartTime() == 0 && k.Had.To > 0
+		emptied = k.archiveCreatedAt() == 0 && k.Had.To > 0
 		seen.Time, ahead = k.SeenAhead(n.Epoch, n.Time)
 		history, n.Time = l.History, k.Beginning(n.Epoch, u.startedAt.UnixMilli(), n.Time)
 	}); err != nil {
@@ -195,8 +195,8 @@ func (u *uploader) salvageOrUploadGap(ctx context.Context, n archive.Name) error
 			untouched = l.First
 		}
 		start = n.From < untouched && (n.To <= k.Had.From || !k.hasSegmentsOrPoints())
-		if n.Time = max(n.Time, k.archiveStartTime()+1); start {
-			n.To, n.Time = min(n.To, untouched), k.archiveStartTime()
+		if n.Time = max(n.Time, k.archiveCreatedAt()+1); start {
+			n.To, n.Time = min(n.To, untouched), k.archiveCreatedAt()
 		}
 	})
 	if err != nil || early {
@@ -289,14 +289,14 @@ type logReader struct {
 func (r *logReader) Read(b []byte) (int, error) {
 	b = b[:min(len(b), readSize)]
 	if r.offset < r.pacedBelow {
-		pause := r.pacer.reserve(min(int64(len(b)), r.pacedBelow-r.offset), r.opts.Node.State().Log.Readable)
+		pause := r.pacer.reserve(min(int64(len(b)), r.pacedBelow-r.offset), r.opts.Node.State().CommitLog.Readable)
 		if pause > 0 && !backoff.Sleep(r.ctx, pause) {
 			return 0, r.ctx.Err()
 		}
 	}
 	err := r.opts.Node.ReadAt(r.ctx, b, r.offset)
 	switch {
-	case r.writtenMark.Err() != nil, err != nil && r.offset < r.opts.Node.State().Log.First:
+	case r.writtenMark.Err() != nil, err != nil && r.offset < r.opts.Node.State().CommitLog.First:
 		return 0, errLogChanged
 	case err != nil:
 		return 0, errUnreadable.With("offset", r.offset).Wrap(err)

@@ -41,8 +41,8 @@ type topicRetention struct {
 // restoreWindowRetentions are the present retentions together with the retentions of the restore window.
 type restoreWindowRetentions struct {
 	*retentions
-	// longestInWindow has only the topics that are deleted, or whose retention is shorter now.
-	longestInWindow map[string]int64
+	// longerFormerMillis has only the topics that are deleted, or whose retention is shorter now.
+	longerFormerMillis map[string]int64
 }
 
 // ofPack returns the longest retention among a pack's topics. A deleted topic keeps the one that the index records.
@@ -52,9 +52,9 @@ func (r restoreWindowRetentions) ofPack(p archive.Pack) (longest int64) {
 			keep = present
 		}
 		if r.allowsUnlistedTopics || rocketmq.IsInternalTopic(topic) {
-			keep = max(keep, r.longestInWindow[unlistedTopics])
+			keep = max(keep, r.longerFormerMillis[unlistedTopics])
 		}
-		longest = max(longest, keep, r.longestInWindow[topic], r.longestInWindow[allTopics])
+		longest = max(longest, keep, r.longerFormerMillis[topic], r.longerFormerMillis[allTopics])
 	}
 	return longest
 }
@@ -62,7 +62,7 @@ func (r restoreWindowRetentions) ofPack(p archive.Pack) (longest int64) {
 // nonDefault returns the retentions that differ from the present default.
 func (r restoreWindowRetentions) nonDefault() map[string]int64 {
 	all := maps.Clone(r.overrides)
-	maps.Copy(all, r.longestInWindow)
+	maps.Copy(all, r.longerFormerMillis)
 	return all
 }
 
@@ -107,7 +107,7 @@ func (s *session) addWindowRetentions(
 		if keep, exists := present.ofExistingTopic(r.topic); time < oldest {
 			delete(w.newestPointTimes, r)
 		} else if r.millis > keep || !exists && r.topic != unlistedTopics {
-			result.longestInWindow[r.topic] = max(result.longestInWindow[r.topic], r.millis)
+			result.longerFormerMillis[r.topic] = max(result.longerFormerMillis[r.topic], r.millis)
 		}
 	}
 	return result, nil

@@ -161,7 +161,7 @@ func (n *node) put(count int) *node {
 	})
 }
 
-func (n *node) end() int64 { return n.State().Log.Readable }
+func (n *node) end() int64 { return n.State().CommitLog.Readable }
 
 // retain removes the files before an offset, as far as the archive allows within an interval, or all of them as a full
 // disk does.
@@ -180,7 +180,7 @@ func (n *node) State() NodeState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := archive.Log{History: n.history, First: n.first, Readable: int64(len(n.data)) - n.unreadable, FileSize: fileSize}
-	return NodeState{Log: l, Written: n.written, IsMaster: n.master, Writable: n.master}
+	return NodeState{CommitLog: l, WrittenMark: n.written, IsMaster: n.master, Writable: n.master}
 }
 
 func (n *node) ReadAt(_ context.Context, b []byte, offset int64) error {
@@ -194,7 +194,7 @@ func (n *node) ReadAt(_ context.Context, b []byte, offset int64) error {
 }
 
 func (n *node) QueueStarts(first int64) ([]object.Start, error) {
-	if first < n.State().Log.First {
+	if first < n.State().CommitLog.First {
 		return nil, errors.New("the log begins later")
 	}
 	return []object.Start{{Topic: "T", Offset: first / recordSize}}, nil

@@ -72,7 +72,7 @@ type cache struct {
 	startGoroutine               func(func(context.Context)) // nil unless the catalogue runs
 	entries                      map[cacheKey]*cacheEntry
 	waitingForRoom, leased, idle list.List
-	inFlight                     int
+	activeFetches                int
 	usedBytes, pinnedBytes       int64 // running and leased entries are pinned
 	leaseTimer                   *time.Timer
 }
@@ -128,7 +128,7 @@ func (c *cache) getOrStartFetch(f fetchSpec[any], ahead bool) *cacheEntry {
 	}
 	c.startFetchesAndEvict()
 	if c.startGoroutine == nil || c.waitingForRoom.Len() >= maxWaiting ||
-		ahead && (c.waitingForRoom.Len() > 0 || c.inFlight >= c.maxFetches/2 ||
+		ahead && (c.waitingForRoom.Len() > 0 || c.activeFetches >= c.maxFetches/2 ||
 			c.pinnedBytes+f.memoryCost > c.maxBytes/2) {
 		return nil
 	}
@@ -157,13 +157,13 @@ func (c *cache) startFetchesAndEvict() {
 		e.moveToList(&c.idle)
 	}
 	for e := front(&c.waitingForRoom); e != nil && c.startGoroutine != nil &&
-		c.inFlight < c.maxFetches; e = front(&c.waitingForRoom) {
+		c.activeFetches < c.maxFetches; e = front(&c.waitingForRoom) {
 		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.memoryCost > c.maxBytes {
 			c.scheduleAtLeaseEnd()
 			break
 		}
 		e.moveToList(nil)
-		c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight+1, c.usedBytes+e.memoryCost, c.pinnedBytes+e.memoryCost
+		c.activeFetches, c.usedBytes, c.pinnedBytes = c.activeFetches+1, c.usedBytes+e.memoryCost, c.pinnedBytes+e.memoryCost
 		c.startGoroutine(func(ctx context.Context) { c.runFetch(ctx, e) })
 	}
 	for c.usedBytes > c.maxBytes && c.idle.Len() > 0 {
@@ -190,7 +190,7 @@ func (c *cache) runFetch(ctx context.Context, e *cacheEntry) {
 	value, size, err := e.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight-1, c.usedBytes-e.memoryCost, c.pinnedBytes-e.memoryCost
+	c.activeFetches, c.usedBytes, c.pinnedBytes = c.activeFetches-1, c.usedBytes-e.memoryCost, c.pinnedBytes-e.memoryCost
 	if e.load, e.value, e.err = nil, value, err; err != nil {
 		e.memoryCost, e.validUntil = entryCost, time.Now().Add(failureTTL)
 		e.moveToList(&c.idle)

@@ -219,7 +219,7 @@ func (c *Catalogue) First(topic string, queueID int32) (int64, bool) {
 	if !ok {
 		e = queueExtent{minQueueOffset: store.NotArchived, firstRunLogOffset: first}
 	}
-	if err != nil || e.minQueueOffset > 0 && v.checkIndexed(archive.Range{To: e.firstRunLogOffset}) != nil {
+	if err != nil || e.minQueueOffset > 0 && v.checkNoUnreadIndex(archive.Range{To: e.firstRunLogOffset}) != nil {
 		return store.NotArchived, false
 	}
 	return e.minQueueOffset, true

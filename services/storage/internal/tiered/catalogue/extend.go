@@ -181,7 +181,7 @@ func addIndexlessSegments(
 	ctx context.Context, objects *remote.Archive, h epochs.History, r archive.Range,
 	chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
-	known := coverOf(chosen, gaps)
+	known := joinCovers(chosen, gaps)
 	hole, ok := known.Lacks(r)
 	if !ok {
 		return chosen, nil

@@ -89,7 +89,7 @@ func (r reader) readPackRange(ctx context.Context, pack archive.Name, p object.P
 	return data, err
 }
 
-func (r reader) recordMapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
+func (r reader) packRecordMap(ctx context.Context, p *object.Pack) ([]byte, error) {
 	n, place := p.Name, p.Map
 	key := cacheKey{kind: kindMap, id: objectID(n)}
 	return fetchSpec[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
@@ -111,7 +111,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]blockR
 		if err != nil {
 			return nil, 0, err
 		}
-		mapOf := func(p *object.Pack) ([]byte, error) { return r.recordMapOf(ctx, p) }
+		mapOf := func(p *object.Pack) ([]byte, error) { return r.packRecordMap(ctx, p) }
 		failed, err := s.eachBlock(index, q.topic, mapOf, func(p *object.Pack, b object.Block) {
 			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.logOffset && len(blocks) < int(of.blockCount) {
 				b.Topic = q.topic
@@ -138,7 +138,7 @@ func (s *segment) eachBlock(
 			if _, has := p.Topics[topic]; !has && topic != "" || !part.Overlaps(s.Range) {
 				continue
 			}
-			blocks, err := s.blocksWithin(part, p, mapOf)
+			blocks, err := s.clippedPackBlocks(part, p, mapOf)
 			if err != nil {
 				return p.Name, err
 			}
@@ -152,8 +152,8 @@ func (s *segment) eachBlock(
 	return archive.Name{}, nil
 }
 
-// blocksWithin returns the blocks of a pack, as far as they lie within the segment.
-func (s *segment) blocksWithin(part object.Part, p *object.Pack, mapOf func(*object.Pack) ([]byte, error)) (
+// clippedPackBlocks returns the blocks of a pack, as far as they lie within the segment.
+func (s *segment) clippedPackBlocks(part object.Part, p *object.Pack, mapOf func(*object.Pack) ([]byte, error)) (
 	[]object.Block, error,
 ) {
 	if s.From <= part.From && part.To <= s.To {

@@ -118,10 +118,10 @@ func (k *indexer) step(ctx context.Context) error {
 	if behind != nil && !errors.Is(behind, ErrBehind) {
 		return behind
 	}
-	if err := k.sweepExpired(ctx, due && refresh == nil); err != nil {
+	if err := k.sweepForMissingObjects(ctx, due && refresh == nil); err != nil {
 		return err
 	}
-	k.dropExpectedRanges()
+	k.dropExpectedIfArrived()
 	return cmp.Or(refresh, behind)
 }
 

@@ -29,8 +29,8 @@ func (s *segment) needsReplacement() bool {
 	return s.hasMissingObject() || s.faultCause == causeDamaged || s.faultCause == causeRecords
 }
 
-// coverOf joins segments and other covers.
-func coverOf(segments []segment, others ...archive.Cover) archive.Cover {
+// joinCovers joins segments and other covers.
+func joinCovers(segments []segment, others ...archive.Cover) archive.Cover {
 	cover := slices.Concat(others...)
 	for _, s := range segments {
 		cover = append(cover, s.Piece)
@@ -62,14 +62,14 @@ func (k *indexer) gapsOf(ctx context.Context, source SourceArchive, from int64) 
 	for _, r := range source.UnrecordedGaps {
 		gaps = append(gaps, archive.Piece{Range: r})
 	}
-	return coverOf(nil, gaps), err
+	return joinCovers(nil, gaps), err
 }
 
 // addHoleSegments adds a segment for each part of a range that has neither a segment nor a gap, and has not expired.
 func (k *indexer) addHoleSegments(
 	ctx context.Context, source SourceArchive, r archive.Range, chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
-	if covers(coverOf(chosen, gaps), r) {
+	if covers(joinCovers(chosen, gaps), r) {
 		return chosen, nil
 	}
 	h := k.historyOf(source)
@@ -78,7 +78,7 @@ func (k *indexer) addHoleSegments(
 		return nil, err
 	}
 	gone := k.withoutExpectedRanges(expired.Cover(h), expired.Unrecorded.Below)
-	for _, hole := range coverOf(chosen, gaps, gone).Holes(r) {
+	for _, hole := range joinCovers(chosen, gaps, gone).Holes(r) {
 		index := archive.Name{Kind: archive.KindIndex, Range: hole, Epoch: h.Last().Key()}
 		chosen = append(chosen, segment{Piece: archive.Piece{Range: hole, Object: index}})
 	}
@@ -127,7 +127,7 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		unexplained := coverOf(now)
+		unexplained := joinCovers(now)
 		if slices.ContainsFunc(faulty, func(old segment) bool {
 			replaces := func(s segment) bool { return s.Overlaps(old.Range) && !s.lacksIndex() && s.Object != old.Object }
 			// The runs of a segment say more than a listing does, so the sweep decides whether they have expired.
@@ -156,8 +156,8 @@ func missingSearchPause(missingFor, searchTook time.Duration) time.Duration {
 	return max(minSearchPause, min(missingFor/8, max(maxSearchPause, 10*searchTook), quietTime))
 }
 
-// Recheck has all pages compared with the bucket, which may have lost objects. It does not wait.
-func (c *Catalogue) Recheck() {
+// RequestFullSweep has all pages compared with the bucket, which may have lost objects. It does not wait.
+func (c *Catalogue) RequestFullSweep() {
 	c.needsFullSweep.Store(true)
 	c.wakeIndexer.Send()
 }
@@ -216,7 +216,7 @@ func (k *indexer) findMissing(ctx context.Context) missingRangesReport {
 			missing = append(missing, s)
 		}
 	})
-	out := missingRangesReport{missing: coverOf(missing).Within(older), err: err}
+	out := missingRangesReport{missing: joinCovers(missing).Within(older), err: err}
 	for _, r := range out.missing {
 		out.missingBytes += r.To - r.From
 	}

@@ -48,7 +48,7 @@ func TestObjectsMayComeBackInAnyOrder(t *testing.T) {
 			if seed%2 == 0 {
 				w.must(w.fs.RemoveAll(folder))
 			}
-			w.start().Recheck()
+			w.start().RequestFullSweep()
 			w.wantFailure("ARCHIVE_OBJECT_MISSING")
 			keys := slices.Sorted(maps.Keys(objects))
 			for _, i := range rand.New(rand.NewPCG(seed, 0)).Perm(len(keys)) {

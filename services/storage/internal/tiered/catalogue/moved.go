@@ -23,7 +23,7 @@ type rangesExpectedAfterMove struct {
 	Ranges [][2]int64 `json:"ranges"`
 }
 
-func (e rangesExpectedAfterMove) cover() (cover archive.Cover) {
+func (e rangesExpectedAfterMove) toCover() (cover archive.Cover) {
 	for _, r := range e.Ranges {
 		cover = append(cover, archive.Piece{Range: archive.Range{From: r[0], To: r[1]}})
 	}
@@ -47,7 +47,7 @@ func (k *indexer) loadExpectedRanges(pages map[int64]page) error {
 	if err != nil || len(kept) == 0 {
 		return err
 	}
-	all := coverOf(nil, kept, k.expectedAfterMove.cover())
+	all := joinCovers(nil, kept, k.expectedAfterMove.toCover())
 	k.expectedAfterMove.Ranges = nil
 	for _, r := range all.Within(archive.Range{To: archive.End}) {
 		k.expectedAfterMove.Ranges = append(k.expectedAfterMove.Ranges, [2]int64{r.From, r.To})
@@ -82,7 +82,7 @@ func (k *indexer) rangesAtFormerURL(pages map[int64]page) (kept archive.Cover, e
 // withoutExpectedRanges takes those ranges out of the expired ones, below the offset up to which these are a guess.
 func (k *indexer) withoutExpectedRanges(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
 	var expected archive.Cover
-	for _, r := range k.expectedAfterMove.cover().Within(archive.Range{To: guessedBelow}) {
+	for _, r := range k.expectedAfterMove.toCover().Within(archive.Range{To: guessedBelow}) {
 		expected = append(expected, archive.Piece{Range: r})
 	}
 	for _, p := range expired {
@@ -93,8 +93,8 @@ func (k *indexer) withoutExpectedRanges(expired archive.Cover, guessedBelow int6
 	return rest
 }
 
-// dropExpectedRanges forgets the expected ranges once the new address has them all, so that they can expire.
-func (k *indexer) dropExpectedRanges() {
+// dropExpectedIfArrived forgets the expected ranges once the new address has them all, so that they can expire.
+func (k *indexer) dropExpectedIfArrived() {
 	if n := len(k.expectedAfterMove.Ranges); n > 0 && !k.currentView.hasMissingOrDamaged &&
 		k.currentView.indexedEnd() >= k.expectedAfterMove.Ranges[n-1][1] {
 		k.expectedAfterMove.Ranges = nil

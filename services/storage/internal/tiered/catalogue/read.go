@@ -137,7 +137,7 @@ func (c *Catalogue) FirstAfterLogOffset(ctx context.Context, topic string, queue
 			found = first
 		}
 	}
-	return found.first, cmp.Or(err, r.snapshot.checkIndexed(archive.Range{From: from, To: found.logOffset}))
+	return found.first, cmp.Or(err, r.snapshot.checkNoUnreadIndex(archive.Range{From: from, To: found.logOffset}))
 }
 
 // segmentStart returns where the segment with a log offset begins. In a gap it returns the offset.
@@ -162,7 +162,7 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 		if i < 0 || segments[i].packCount == 0 && segments[i].faultyObject.Kind == "" && !segments[i].hasUnexpired() {
 			return nil, err
 		}
-		b, ok, err := r.blockAt(ctx, &segments[i], offset)
+		b, ok, err := r.blockAtLogOffset(ctx, &segments[i], offset)
 		if !ok {
 			return nil, err
 		}
@@ -183,8 +183,8 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 	})
 }
 
-// blockAt returns the block with the record at a log offset. If the record has expired, ok is false and err nil.
-func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b blockRef, ok bool, err error) {
+// blockAtLogOffset returns the block with the record at a log offset. If the record has expired, ok is false and err nil.
+func (r reader) blockAtLogOffset(ctx context.Context, s *segment, offset int64) (b blockRef, ok bool, err error) {
 	index, err := r.segmentIndexOf(ctx, s)
 	if err != nil {
 		return b, false, err
@@ -203,7 +203,7 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b blockR
 			absent = nil
 			continue
 		}
-		data, err := r.recordMapOf(ctx, &p)
+		data, err := r.packRecordMap(ctx, &p)
 		if err == nil {
 			b.Block, ok, err = p.FindBlock(data, offset)
 		}
@@ -226,10 +226,10 @@ func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (
 	if err != nil {
 		return b, false, err
 	} else if !ok {
-		return b, false, r.snapshot.checkIndexed(archive.Range{To: r.localLogStart})
+		return b, false, r.snapshot.checkNoUnreadIndex(archive.Range{To: r.localLogStart})
 	}
 	if found.first > offset {
-		if err := r.snapshot.checkIndexed(archive.Range{To: found.logOffset}); err != nil {
+		if err := r.snapshot.checkNoUnreadIndex(archive.Range{To: found.logOffset}); err != nil {
 			return b, false, err
 		}
 	}

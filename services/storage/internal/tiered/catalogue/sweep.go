@@ -75,9 +75,9 @@ func (k *indexer) idsMarkedForDeletion(ctx context.Context) (map[uint64]bool, er
 	return ids, err
 }
 
-// sweepExpired checks the segments in which a read has missed an object. If it is due, it also checks those that have a
+// sweepForMissingObjects checks the segments in which a read has missed an object. If it is due, it also checks those that have a
 // fault or a due deletion marker, or all of them if markers may have come and gone since the last time.
-func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
+func (k *indexer) sweepForMissingObjects(ctx context.Context, due bool) (err error) {
 	began := time.Now()
 	k.mu.Lock()
 	missed := maps.Clone(k.segmentsMissingObjects)
@@ -128,7 +128,7 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 		}
 	}
 	if k.lastPageSerial != serial {
-		err = errors.Join(err, k.reloadAfterSweep(ctx))
+		err = errors.Join(err, k.reloadAndDropExpiredPages(ctx))
 	}
 	if due && err == nil {
 		k.recordSweepTime(began)
@@ -169,8 +169,8 @@ func (k *indexer) sweepPage(
 	return k.writePage(&p, segments)
 }
 
-// reloadAfterSweep makes the view from the changed pages, and then drops those at the beginning that have expired.
-func (k *indexer) reloadAfterSweep(ctx context.Context) error {
+// reloadAndDropExpiredPages makes the view from the changed pages, and then drops those at the beginning that have expired.
+func (k *indexer) reloadAndDropExpiredPages(ctx context.Context) error {
 	if err := k.loadView(ctx, archive.End); err != nil {
 		k.needsReload.Store(true)
 		return err

@@ -19,9 +19,9 @@ type view struct {
 	// sources follow each other, and the last one is the group's own archive. They are nil until the bucket has answered.
 	sources []SourceArchive
 	// firstFault is the first fault among the segments. A segment whose index has never been read may have any message:
-	// unindexedSegmentStarts has the first offsets of these segments, and unreadIndexErr the fault of one.
+	// unreadSegmentStarts has the first offsets of these segments, and unreadIndexErr the fault of one.
 	firstFault, unreadIndexErr *errdefs.Error
-	unindexedSegmentStarts     []int64
+	unreadSegmentStarts        []int64
 	// hasMissingOrDamaged says that an object is missing or damaged. Either can pass, as while the archive is copied.
 	hasMissingOrDamaged bool
 	// hasDamagedRecords says that a segment has damaged records, so that a master may upload it again.
@@ -61,7 +61,7 @@ func (v *view) clone() *view {
 		pages: slices.Clone(v.pages), extentPositions: maps.Clone(v.extentPositions), extents: slices.Clone(v.extents),
 		sources: v.sources, hasMissingOrDamaged: v.hasMissingOrDamaged, hasDamagedRecords: v.hasDamagedRecords,
 		firstFault: v.firstFault, unreadIndexErr: v.unreadIndexErr,
-		unindexedSegmentStarts: slices.Clone(v.unindexedSegmentStarts),
+		unreadSegmentStarts: slices.Clone(v.unreadSegmentStarts),
 	}
 }
 
@@ -77,7 +77,7 @@ func (v *view) addSegment(p *page, s *segment) {
 		}
 		v.hasMissingOrDamaged = v.hasMissingOrDamaged || s.faultCause != causeCold
 		if len(s.encodedRuns) == 0 {
-			v.unreadIndexErr, v.unindexedSegmentStarts = err, append(v.unindexedSegmentStarts, s.From)
+			v.unreadIndexErr, v.unreadSegmentStarts = err, append(v.unreadSegmentStarts, s.From)
 		}
 	}
 	s.eachRun(func(q queueKey, r blockRun) {
@@ -94,10 +94,10 @@ func (v *view) addSegment(p *page, s *segment) {
 	})
 }
 
-// checkIndexed returns an error if a range of the log has a segment of which the view knows nothing.
-func (v *view) checkIndexed(r archive.Range) error {
-	if i, _ := slices.BinarySearch(v.unindexedSegmentStarts, r.From); i < len(v.unindexedSegmentStarts) &&
-		v.unindexedSegmentStarts[i] < r.To {
+// checkNoUnreadIndex returns an error if a range of the log has a segment of which the view knows nothing.
+func (v *view) checkNoUnreadIndex(r archive.Range) error {
+	if i, _ := slices.BinarySearch(v.unreadSegmentStarts, r.From); i < len(v.unreadSegmentStarts) &&
+		v.unreadSegmentStarts[i] < r.To {
 		return v.unreadIndexErr
 	}
 	return nil
