@@ -42,7 +42,7 @@ func (c *PutCheck) Reset() {
 type Put struct {
 	Topic  string
 	Window time.Duration // the topic's deduplication window, or 0
-	// HasPutIDs says that the records have put ids. EarliestFirstTryTime is not 0 for a retry: see the function of that name.
+	// HasPutIDs says that the records have put ids. FirstTryTime is not 0 for a retry: see EarliestFirstTryTime.
 	HasPutIDs    bool
 	FirstTryTime int64
 	Now          time.Time
@@ -122,7 +122,7 @@ func (f *Filter) FindDuplicates(c *PutCheck, records [][]byte) bool {
 	return true
 }
 
-// findCopy returns the newest record at c.candidates that has at most maxSize bytes and passes a test, or nil.
+// findCopy returns the newest record at c.candidateOffsets that has at most maxSize bytes and passes a test, or nil.
 func (f *Filter) findCopy(c *PutCheck, maxSize int, same func(*record.View) bool) (first *FirstCopy) {
 	slices.Sort(c.candidateOffsets)
 	for _, offset := range slices.Backward(slices.Compact(c.candidateOffsets)) {
@@ -205,7 +205,7 @@ func (f *Filter) findInWindow(c *PutCheck, records [][]byte) {
 	}
 }
 
-// findWindowCopyByHash looks for the first copy of c.view, which has that hash.
+// findWindowCopyByHash looks for the first copy of c.currentRecord, which has that hash.
 func (f *Filter) findWindowCopyByHash(c *PutCheck, hash uint64) Duplicate {
 	w, v := &f.windowIndex, &c.currentRecord
 	if c.candidateOffsets = w.table.find(c.candidateOffsets[:0], hash, c.Now.Unix()); len(c.candidateOffsets) == 0 {

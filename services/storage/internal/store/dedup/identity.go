@@ -36,7 +36,7 @@ func originalTopic(v *record.View) []byte {
 	return v.Topic
 }
 
-// AppendResendProperties appends the properties with which a send to a topic with a window is stored, if it is a message
+// AppendResendProperties appends the properties to store for a send to a topic with a window, if it is a message
 // that was consumed or looked up and is sent again; else it returns nil. Its sender may have changed nothing, and so a
 // count tells it from the copy that was read. A client's retry of the send gets the same count.
 func AppendResendProperties(dst, props []byte) []byte {

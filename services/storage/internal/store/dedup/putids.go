@@ -26,7 +26,7 @@ const (
 	maxStall = 120_000
 )
 
-// EarliestFirstTryTime returns the store time from which on the first try of a put can be in the log. The caller says when that
+// EarliestFirstTryTime returns the earliest store time that a put's first try can have. The caller says when that
 // try began and how long ago; the two differ where the retry was held up. All are in ms.
 func EarliestFirstTryTime(now, began, age int64) int64 {
 	latest := now - min(max(age, 0), now)

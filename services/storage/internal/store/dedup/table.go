@@ -22,7 +22,7 @@ const (
 	// that cannot grow evicts entries down to keptLoad.
 	fullLoad, freshLoad, keptLoad = 80, 55, 60
 
-	// maxPerHash bounds the entries with one hash, and so the records that a put is compared with.
+	// maxEqual bounds the entries with one hash, and so the records that a put is compared with.
 	maxEqual = 8
 	// maxTTL exceeds every entry's lifetime, in seconds. A later expiry stems from a clock that was set back.
 	maxTTL = 3 * 3600

@@ -13,7 +13,7 @@ const (
 	OtherTopics = "(other)"
 )
 
-// cachedTopicTotal is the traffic of a topic since it became one of the MaxTopics.
+// topicTotal is the traffic of a topic since it became one of the MaxTopics.
 type topicTotal struct {
 	Count
 	lastActiveSecond int64 // the latest second with traffic, since 1970

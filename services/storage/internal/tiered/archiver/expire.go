@@ -36,7 +36,7 @@ type expiryPass struct {
 	oldestRestorableTime int64
 	// deletablePacks are those whose deletion markers can become due in this pass. Only they are recorded as expired.
 	deletablePacks map[archive.Name]bool
-	// nonSegmentObjects lists all objects but the segments. The tails are moved to tails, and sorted by their ends.
+	// nonSegmentObjects lists all objects but the segments. The tails are moved to tailObjects, sorted by their ends.
 	nonSegmentObjects remote.Listing
 	tailObjects       []archive.Name
 	// Pins keep the segments up to pinnedUpTo, and restore points keep the segments beyond neededFrom.
@@ -193,7 +193,8 @@ func (p *expiryPass) listAdjacentObjects(ctx context.Context, ends archive.Range
 	return names, nil
 }
 
-// readIndexes adds the indexes after an offset while they matter, and returns up to which offset it has them all.
+// readIndexes adds a batch of segment indexes after a log offset to l, with their packs. It stops at a segment that
+// can neither expire nor replace a tail, and returns the log offset up to which l has all indexes.
 func (p *expiryPass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (to int64, err error) {
 	var indexes []archive.Name
 	to = archive.End
@@ -267,7 +268,8 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 	}
 	for _, n := range remove {
 		if n.Kind == archive.KindPack { // A pass can last for hours, and a longer retention must save what is left.
-			if topics, err := p.leaderRetentions(ctx); err != nil || !maps.Equal(topics.overrides, p.topicRetentions.overrides) {
+			if topics, err := p.leaderRetentions(ctx); err != nil ||
+				!maps.Equal(topics.overrides, p.topicRetentions.overrides) {
 				return errLogChanged
 			}
 		}

@@ -96,7 +96,8 @@ func (p *restorePointWriter) buildPointIfDue(ctx context.Context) error {
 	if after, err := p.tableVersions(ctx); err != nil || after.ConfigSyncStartTime != v.ConfigSyncStartTime {
 		return cmp.Or(err, errLogChanged)
 	}
-	p.lastBuiltPoint, p.lastPointVersions, p.pendingBody, p.lastPointAccounts = n, v, src.point.Encode(), src.point.Accounts
+	p.lastBuiltPoint, p.lastPointVersions, p.pendingBody, p.lastPointAccounts = n, v,
+		src.point.Encode(), src.point.Accounts
 	return nil
 }
 

@@ -64,8 +64,8 @@ func (s *session) publishAndUnlock() {
 
 func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 	s := &session{
-		Archiver: a, archive: objects, logID: st.CommitLog.History[0].ID, writtenMark: st.WrittenMark, startedAt: time.Now(),
-		firstEpoch: st.CommitLog.History[0].Key(),
+		Archiver: a, archive: objects, logID: st.CommitLog.History[0].ID, writtenMark: st.WrittenMark,
+		startedAt: time.Now(), firstEpoch: st.CommitLog.History[0].Key(),
 		wakeUpload: syncx.NewWakeup(), wakeSegmentWriter: syncx.NewWakeup(), wakePointWriter: syncx.NewWakeup(),
 		pacer:           backlogPacer{rate: a.opts.BacklogBytesPerSecond, readable: st.CommitLog.Readable},
 		pointRetentions: restorePointRetentions{lock: syncx.NewLock(), newestPointTimes: map[topicRetention]int64{}},

@@ -70,7 +70,8 @@ func TestAShortLivedTableIsFoundWithFewReads(t *testing.T) {
 		m.stop()
 		s, points, before := m.makeNextSession(m.State()), w.all(archive.KindPoint), w.bucket.Requests(buckettest.Get)
 		got := must(s.addWindowRetentions(w.Context(), m.retentions.Load(), archive.Contents{Names: points}, m.history))(w)
-		if reads := w.bucket.Requests(buckettest.Get) - before; got.longerFormerMillis["T"] != (365*day).Milliseconds() ||
+		if reads := w.bucket.Requests(buckettest.Get) - before; got.longerFormerMillis["T"] !=
+			(365*day).Milliseconds() ||
 			reads > 20 || len(points) < 200 {
 			w.Errorf("%d reads of %d points have found %v", reads, len(points), got.longerFormerMillis)
 		}

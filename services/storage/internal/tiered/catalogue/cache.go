@@ -163,7 +163,8 @@ func (c *cache) startFetchesAndEvict() {
 			break
 		}
 		e.moveToList(nil)
-		c.activeFetches, c.usedBytes, c.pinnedBytes = c.activeFetches+1, c.usedBytes+e.memoryCost, c.pinnedBytes+e.memoryCost
+		c.activeFetches, c.usedBytes, c.pinnedBytes = c.activeFetches+1,
+			c.usedBytes+e.memoryCost, c.pinnedBytes+e.memoryCost
 		c.startGoroutine(func(ctx context.Context) { c.runFetch(ctx, e) })
 	}
 	for c.usedBytes > c.maxBytes && c.idle.Len() > 0 {
@@ -190,7 +191,8 @@ func (c *cache) runFetch(ctx context.Context, e *cacheEntry) {
 	value, size, err := e.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.activeFetches, c.usedBytes, c.pinnedBytes = c.activeFetches-1, c.usedBytes-e.memoryCost, c.pinnedBytes-e.memoryCost
+	c.activeFetches, c.usedBytes, c.pinnedBytes = c.activeFetches-1,
+		c.usedBytes-e.memoryCost, c.pinnedBytes-e.memoryCost
 	if e.load, e.value, e.err = nil, value, err; err != nil {
 		e.memoryCost, e.validUntil = entryCost, time.Now().Add(failureTTL)
 		e.moveToList(&c.idle)

@@ -183,7 +183,7 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 	})
 }
 
-// blockAtLogOffset returns the block with the record at a log offset. If the record has expired, ok is false and err nil.
+// blockAtLogOffset returns the block with the record there. If the record has expired, ok is false and err nil.
 func (r reader) blockAtLogOffset(ctx context.Context, s *segment, offset int64) (b blockRef, ok bool, err error) {
 	index, err := r.segmentIndexOf(ctx, s)
 	if err != nil {

@@ -75,8 +75,8 @@ func (k *indexer) idsMarkedForDeletion(ctx context.Context) (map[uint64]bool, er
 	return ids, err
 }
 
-// sweepForMissingObjects checks the segments in which a read has missed an object. If it is due, it also checks those that have a
-// fault or a due deletion marker, or all of them if markers may have come and gone since the last time.
+// sweepForMissingObjects checks the segments in which a read has missed an object. If it is due, it also checks those
+// with a fault or a due deletion marker, or all of them if markers may have come and gone since the last time.
 func (k *indexer) sweepForMissingObjects(ctx context.Context, due bool) (err error) {
 	began := time.Now()
 	k.mu.Lock()
@@ -169,7 +169,7 @@ func (k *indexer) sweepPage(
 	return k.writePage(&p, segments)
 }
 
-// reloadAndDropExpiredPages makes the view from the changed pages, and then drops those at the beginning that have expired.
+// reloadAndDropExpiredPages makes the view from the changed pages, and then drops the expired ones at its start.
 func (k *indexer) reloadAndDropExpiredPages(ctx context.Context) error {
 	if err := k.loadView(ctx, archive.End); err != nil {
 		k.needsReload.Store(true)
