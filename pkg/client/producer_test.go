@@ -279,9 +279,7 @@ func TestDialWaitsUntilReady(t *testing.T) {
 func TestClosedClient(t *testing.T) {
 	a := clienttest.Start(t, clienttest.Options{})
 	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{a.Addr()}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testkit.Must(t, c.Close())
 	if _, err := c.Producer(client.ProducerOptions{}).Put(t.Context(), message(1)); !errors.Is(err, client.ErrClosed) {
 		t.Errorf("got %v", err)

@@ -257,13 +257,9 @@ func TestWhatGRPCWouldSendAlongGoesAlone(t *testing.T) {
 	c := dial(t, client.Options{}, a)
 	client.Accompany(t, c, a.Addr())
 	member, err := baggage.NewMember("k", "v")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	bag, err := baggage.New(member)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	span := trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}
 	plain := trace.ContextWithSpanContext(t.Context(), trace.NewSpanContext(span))
 	span.TraceFlags = trace.FlagsSampled

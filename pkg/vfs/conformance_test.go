@@ -30,9 +30,7 @@ func (d disk) path(elem ...string) string {
 func (d disk) open(t *testing.T, name string, flag int) vfs.File {
 	t.Helper()
 	f, err := d.OpenFile(d.path(name), flag, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = f.Close() })
 	return f
 }
@@ -52,9 +50,7 @@ const create = os.O_RDWR | os.O_CREATE
 func contents(t *testing.T, f vfs.File) []byte {
 	t.Helper()
 	size, err := f.Size()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	b := make([]byte, size)
 	if n, err := f.ReadAt(b, 0); n != len(b) || err != nil {
 		t.Fatalf("read %d of %d: %v", n, size, err)

@@ -29,9 +29,7 @@ func TestEnd(t *testing.T) {
 	for _, archive := range []string{"rocketmq-5.3.3", "rocketmq-4.9.7", "rocketmq-5.3.3-crash"} {
 		dir := testkit.Golden(t, archive)
 		dump, err := os.ReadFile(filepath.Join(dir, "dump.jsonl"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		lines := bytes.Split(bytes.TrimSpace(dump), []byte("\n"))
 		var last struct{ Offset, Size int64 }
 		if err := json.Unmarshal(lines[len(lines)-1], &last); err != nil {

@@ -24,9 +24,7 @@ func dial(t *testing.T, g *configtest.Group, o config.Options, addrs ...string) 
 		o.Addresses = g.Addrs()
 	}
 	c, err := config.Dial(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := c.Close(); err != nil {
 			t.Error(err)
@@ -314,9 +312,7 @@ func TestAdmin(t *testing.T) {
 		t.Errorf("%v, %v", r, err)
 	}
 	slave, err := c.Admin(g.Nodes[1].Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if _, err := slave.Import(ctx, files, false, false); !errors.Is(err, config.ErrNotMaster) {
 		t.Errorf("got %v", err)
 	}

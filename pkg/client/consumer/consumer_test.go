@@ -44,13 +44,9 @@ func newRig(t *testing.T, storages int) *rig {
 		addrs = append(addrs, s.Addr())
 	}
 	sc, err := client.Dial(t.Context(), client.Options{Addresses: addrs})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	cc, err := config.Dial(config.Options{Addresses: r.configs.Addrs()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := errors.Join(sc.Close(), cc.Close()); err != nil {
 			t.Error(err)
@@ -72,9 +68,7 @@ func (r *rig) put(queue int32, n int, storages ...*clienttest.Storage) {
 	}
 	for _, s := range storages {
 		c, err := client.Dial(r.t.Context(), client.Options{Addresses: []string{s.Addr()}})
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		testkit.Must(r.t, err)
 		p := c.Producer(client.ProducerOptions{})
 		for i := range n {
 			if _, err := p.Put(r.t.Context(), &client.Message{Topic: "t", QueueId: &queue, Body: fmt.Appendf(nil, "%06d", i)}); err != nil {
@@ -149,9 +143,7 @@ func (r *rig) start(o consumer.Options) (stop func() error, c *consumer.Consumer
 	}
 	o.CommitInterval, o.Discover = 20*time.Millisecond, 20*time.Millisecond
 	c, err := consumer.New(r.reader, r.offsets, o)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	testkit.Must(r.t, err)
 	ctx, cancel := context.WithCancel(r.t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- c.Run(ctx) }()
@@ -451,9 +443,7 @@ func TestAHandlersErrorEndsIt(t *testing.T) {
 		}
 		return nil
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if err := c.Run(t.Context()); !errors.Is(err, bad) || err.Error() != "handle t/0 from 6 on: no such customer" {
 		t.Errorf("got %v", err)
 	}
@@ -534,9 +524,7 @@ func TestWhatCanNeverWorkEndsIt(t *testing.T) {
 		return nil
 	})
 	c, err := consumer.New(r.reader, r.offsets, consumer.Options{Group: "?", Topic: "t", Each: func(context.Context, *consumer.Message) error { return nil }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if err := c.Run(t.Context()); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 		t.Errorf("got %v", err)
 	}
@@ -589,9 +577,7 @@ func TestAStorageThatRefusesEndsIt(t *testing.T) {
 	r.put(0, 1)
 	r.storages[0].OnGetStream(func(*storagev1.GetStreamRequest) error { return errdefs.Invalid("tag_filter", "is none") })
 	c, err := consumer.New(r.reader, r.offsets, consumer.Options{Group: "g", Topic: "t", Filter: "||", Each: func(context.Context, *consumer.Message) error { return nil }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if err := c.Run(t.Context()); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 		t.Errorf("got %v", err)
 	}

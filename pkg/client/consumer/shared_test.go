@@ -115,9 +115,7 @@ func TestShared(t *testing.T) {
 						return errors.Join(ctx.Err(), tc.result)
 					},
 				})
-				if err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, err)
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 				defer cancel()
 				err = s.Run(ctx)

@@ -60,14 +60,10 @@ func TestOnlyALeadersAnswerToALeaseDropsOldReports(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			const addr = "127.0.0.1:1"
 			l, err := newLeaders(config.Options{Addresses: []string{addr}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			defer l.Close()
 			n, err := l.Get(addr)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			n.conns[0].service = answeringNode{resp: x.resp}
 			c := &Client{leaders: l, life: t.Context()}
 			c.journal.add([]*report{{}}, &configsyncv1.SettleResponse{Ordered: []int32{0}, Version: 7})
@@ -101,14 +97,10 @@ func TestAnIdleClientOffersItsReportsOnlyIfItMayBeAwaited(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const addr = "127.0.0.1:1"
 		l, err := newLeaders(config.Options{Addresses: []string{addr}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer l.Close()
 		n, err := l.Get(addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		fake := recoveringNode{answeringNode{resp: &configsyncv1.LeaseResponse{}}, new(false)}
 		n.service, n.conns[0].service = fake, fake
 		c := &Client{leaders: l, life: t.Context(), timeout: time.Second}

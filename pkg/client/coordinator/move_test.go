@@ -42,14 +42,10 @@ func TestADeadLetterKeepsAsMuchOfItsOriginAsFits(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			addrs := []string{"127.0.0.1:1"}
 			c, err := Dial(Options{Storage: client.Options{Addresses: addrs}, Config: config.Options{Addresses: addrs}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			defer c.Close()
 			n, err := c.storages.Get(addrs[0])
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			ctx, end := context.WithCancel(t.Context())
 			defer end()
 			s := &cramped{room: room, end: end}

@@ -36,25 +36,19 @@ func TestASearchFindsASlowMasterAfterAnOutage(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const masterAddr, slaveAddr = "127.0.0.1:1", "127.0.0.1:2"
 		l, err := newLeaders(config.Options{Addresses: []string{masterAddr, slaveAddr}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer l.Close()
 		master := &slowNode{status: &config.NodeStatus{Open: true}}
 		slave := &slowNode{status: &config.NodeStatus{StandIn: &configsyncv1.StandIn{}}}
 		for addr, fake := range map[string]*slowNode{masterAddr: master, slaveAddr: slave} {
 			n, err := l.Get(addr)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			n.admin = fake
 		}
 		find := func() (addr string, took time.Duration) {
 			began := time.Now()
 			n, err := l.Find(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			return n.addr, time.Since(began)
 		}
 

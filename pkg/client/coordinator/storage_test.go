@@ -30,14 +30,10 @@ func TestALeaseIsNotReadInAnotherEpochWithItsNumber(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		addrs := []string{"127.0.0.1:1"}
 		c, err := Dial(Options{Storage: client.Options{Addresses: addrs}, Config: config.Options{Addresses: addrs}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer c.Close()
 		n, err := c.storages.Get(addrs[0])
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		n.Admin = masterOfEpoch3{}
 		for _, id := range []uint64{8, 7, 8, 0, 8} { // also once the storage has been found
 			f := fetch{lease: &configsyncv1.LeaseResponse{Epoch: 3, EpochId: id}}

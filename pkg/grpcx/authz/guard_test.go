@@ -61,9 +61,7 @@ func TestServerDoesNotStartWithoutARight(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{authz.Off, authz.Enforce} {
 		server, err := grpcx.NewServer(grpcx.ServerOptions{Guard: open(t, mode).Guard})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		v2.RegisterMessagingServiceServer(server, v2.UnimplementedMessagingServiceServer{})
 		if err := server.Serve(t.Context(), listen(t)); errdefs.ReasonOf(err) != authz.ErrNoRight.Reason ||
 			!strings.Contains(err.Error(), "MessagingService.QueryRoute") {
@@ -135,16 +133,12 @@ func TestChangeEndsStreams(t *testing.T) {
 			if err == nil {
 				_, err = s.Recv()
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			return func() error { _, err := s.Recv(); return err }
 		}
 		a, b := tail("a"), tail("b")
 		puts, err := c.PutStream(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		echo := func() error {
 			_ = puts.Send(&storagev1.PutStreamRequest{})
 			_, err := puts.Recv()
@@ -190,9 +184,7 @@ func TestAuditModeServesAndRecords(t *testing.T) {
 		return authzv1.NewGuardServiceClient(p.dial(false, as)).ListDenials(t.Context(), &authzv1.ListDenialsRequest{})
 	}
 	got, err := list(rightstest.As(rightstest.Admin))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	d := got.GetDenials()[0]
 	if row := fmt.Sprint(d.GetAccount(), " ", d.GetAction(), " ", d.GetResource(), " ", d.GetCount()); row != "app Sub Topic:orders 3" ||
 		!strings.Contains(d.GetRemedy(), "rights grant app") || got.GetStatus().GetMode() != authz.Audit || got.GetStatus().GetCounter() != 1 {
@@ -317,9 +309,7 @@ func TestKeysFollowTheirFile(t *testing.T) {
 func certificate(t *testing.T, name string) string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true,
 		BasicConstraintsValid: true, NotAfter: time.Now().Add(time.Hour),

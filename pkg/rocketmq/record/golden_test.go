@@ -48,9 +48,7 @@ func golden(t testing.TB, name string) store {
 	t.Helper()
 	dir := testkit.Golden(t, name)
 	names, err := filepath.Glob(filepath.Join(dir, "master/commitlog/*")) // sorted
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	s := store{queues: filepath.Join(dir, "master/consumequeue"), dump: readDump(t, readFile(t, filepath.Join(dir, "dump.jsonl")))}
 	for _, n := range names {
 		s.log = append(s.log, readFile(t, n))
@@ -61,9 +59,7 @@ func golden(t testing.TB, name string) store {
 func readFile(t testing.TB, name string) []byte {
 	t.Helper()
 	data, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return data
 }
 
@@ -85,9 +81,7 @@ func (s store) each(t testing.TB, f func(at int64, rec []byte, k Kind, v *View))
 		for pos := 0; pos < len(file); {
 			var v View
 			size, kind, err := CheckView(file[pos:], at+int64(pos), CheckOptions{CRC: true, Offset: true, FileEnd: true}, &v)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			if kind == End {
 				break
 			}

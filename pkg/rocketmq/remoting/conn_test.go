@@ -35,9 +35,7 @@ func open(t *testing.T, f func(w net.Conn, req *frame.Command)) (*Conn, net.Conn
 		}()
 	}
 	c, err := Connect(t.Context(), func(context.Context, string, string) (net.Conn, error) { return here, nil }, "there:1", 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return c, there
 }
 

@@ -42,9 +42,7 @@ func (o *operator) open(addresses ...string) {
 		options := admin.Options{Credentials: authz.Root(keys), Timeout: testkit.Patience, Patience: testkit.Patience}
 		o.cluster, err = admin.Open(o.t.Context(), addresses, options)
 	}
-	if err != nil {
-		o.t.Fatal(err)
-	}
+	testkit.Must(o.t, err)
 	o.t.Cleanup(func() { _ = o.cluster.Close() })
 }
 
@@ -64,7 +62,7 @@ func (o *operator) must(changes ...*config.RightsChange) {
 // agree waits until so many processes have one version of the accounts, and none has a problem.
 func (o *operator) agree(processes int) {
 	o.t.Helper()
-	eventually(o.t, "the same accounts everywhere", func() bool {
+	testkit.Eventually(o.t, "the same accounts everywhere", func() bool {
 		s, err := o.cluster.RightsStatus(o.t.Context(), nil, false)
 		return err == nil && s.Healthy() && len(s.Processes) == processes && !slices.ContainsFunc(s.Processes,
 			func(p *config.ProcessRights) bool {
@@ -105,16 +103,16 @@ func TestAccountsAndRevocationsOutliveTheMaster(t *testing.T) {
 	}
 	for _, b := range all {
 		b.ready()
-		eventually(t, "the group to agree on its members",
+		testkit.Eventually(t, "the group to agree on its members",
 			func() bool { return slices.Contains(b.messages(), "agreed members changed") })
 	}
 	o.open(nodes...)
 	o.must(producer("former"))
 	o.agree(9)
 	// On a busy machine the master may change at any time, and for a moment there is none.
-	eventually(t, "a put of the former account", func() bool { return putAs(t, "former", nodes...) == nil })
+	testkit.Eventually(t, "a put of the former account", func() bool { return putAs(t, "former", nodes...) == nil })
 	var master int
-	eventually(t, "a master", func() bool {
+	testkit.Eventually(t, "a master", func() bool {
 		master = slices.Index(nodes, o.cluster.Status(t.Context()).Brokers[0].Master)
 		return master >= 0
 	})
@@ -123,8 +121,8 @@ func TestAccountsAndRevocationsOutliveTheMaster(t *testing.T) {
 	o.must(&config.RightsChange{Account: "former", Change: revoke}, producer("last"))
 	all[master].kill()
 
-	eventually(t, "a put of the last account", func() bool { return putAs(t, "last", nodes...) == nil })
-	eventually(t, "the denial of the revoked right", func() bool {
+	testkit.Eventually(t, "a put of the last account", func() bool { return putAs(t, "last", nodes...) == nil })
+	testkit.Eventually(t, "the denial of the revoked right", func() bool {
 		err := putAs(t, "former", nodes...)
 		if err == nil {
 			t.Fatal("a put with the revoked right is stored")
@@ -134,7 +132,7 @@ func TestAccountsAndRevocationsOutliveTheMaster(t *testing.T) {
 	o.must(producer("next"))
 	logs := all[master].log.String()
 	all[master] = o.start(dirs[master], "-config", file, "-node", nodes[master]).ready()
-	eventually(t, "the old master to have the new account", func() bool {
+	testkit.Eventually(t, "the old master to have the new account", func() bool {
 		saved, _ := os.ReadFile(filepath.Join(dirs[master], "data", "tandem", "rights"))
 		return strings.Contains(string(saved), `"next"`)
 	})
@@ -162,13 +160,15 @@ func TestAccountsOfAGroupThatLacksRightsHome(t *testing.T) {
 	a := o.start(t.TempDir(), "-set", "brokerName=a", "-set", "storage.listen="+nodes[0], "-set", both)
 	b := o.start(dirB, argsB...)
 	for _, n := range []*child{a, b} {
-		eventually(t, "a warning", func() bool { return strings.Contains(n.log.String(), "reason=RIGHTS_SEVERAL_HOMES") })
+		testkit.Eventually(t, "a warning", func() bool {
+			return strings.Contains(n.log.String(), "reason=RIGHTS_SEVERAL_HOMES")
+		})
 	}
 	o.open(a.endpoint)
 	if err := o.change(producer("shop")); !errors.Is(err, admin.ErrSeveralHomes) {
 		t.Errorf("the first account: %v", err)
 	}
-	eventually(t, "the problem in the status", func() bool { // it is logged first
+	testkit.Eventually(t, "the problem in the status", func() bool { // it is logged first
 		return slices.ContainsFunc(o.cluster.Status(t.Context()).Problems, func(p admin.Problem) bool {
 			return !p.Notice && strings.Contains(p.Reason, "set rights.home")
 		})
@@ -176,8 +176,8 @@ func TestAccountsOfAGroupThatLacksRightsHome(t *testing.T) {
 
 	b.kill()
 	o.start(dirB, append(argsB, "-set", "rights.home="+first.address(toConfigSync))...).ready()
-	eventually(t, "the first account", func() bool { return o.change(producer("shop")) == nil })
-	eventually(t, "a put in the other group", func() bool { return putAs(t, "shop", nodes[1]) == nil })
+	testkit.Eventually(t, "the first account", func() bool { return o.change(producer("shop")) == nil })
+	testkit.Eventually(t, "a put in the other group", func() bool { return putAs(t, "shop", nodes[1]) == nil })
 }
 
 func TestRightsStatusHasTheStandby(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 )
 
@@ -22,7 +23,7 @@ func (g *guarded) offsetAPI(as grpcx.Credentials) adminv1.OffsetServiceClient {
 // giveUpFirst makes a dead letter of the first message of a topic.
 func (g *guarded) giveUpFirst(group, topic string) {
 	co := g.coordinator(g.root())
-	eventually(g.t, "a delivery", func() bool {
+	testkit.Eventually(g.t, "a delivery", func() bool {
 		b, err := co.Receive(g.ctx, coordinator.Request{
 			Group: group, Topic: topic, ClientID: "worker", MaxMessages: 1, Invisible: time.Hour, Wait: time.Second,
 		})
@@ -33,7 +34,7 @@ func (g *guarded) giveUpFirst(group, topic string) {
 		g.is("the dead letter", co.DeadLetter(g.ctx, group, topic, b.Messages[0].Handle), nil)
 		return true
 	})
-	eventually(g.t, "the dead letter in its queue", func() bool {
+	testkit.Eventually(g.t, "the dead letter in its queue", func() bool {
 		queues := need(co.DeadLetterQueues(g.ctx, group))(g.t).GetQueues()
 		return len(queues) > 0 && queues[0].GetWaiting() > 0
 	})

@@ -34,9 +34,7 @@ func (c *child) send(body string) v2.Code {
 		Topic: &v2.Resource{Name: "orders"}, Body: []byte(body),
 		SystemProperties: &v2.SystemProperties{MessageId: body, MessageType: v2.MessageType_NORMAL},
 	}}})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	return resp.GetStatus().GetCode()
 }
 
@@ -121,9 +119,7 @@ func listeners(t *testing.T, pid int) (n int) {
 	t.Helper()
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	table, err := os.ReadFile(filepath.Join(proc, "net", "tcp"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	const state, inode, listening = 3, 9, "0A"
 	sockets := map[string]bool{}
 	for line := range strings.Lines(string(table)) {
@@ -152,8 +148,10 @@ func TestGroupOfThreeFromOneFile(t *testing.T) {
 		b.ready().mustSend("at " + b.endpoint)
 	}
 	for _, b := range all {
-		eventually(t, "the group to agree on its members", func() bool { return slices.Contains(b.messages(), "agreed members changed") })
+		testkit.Eventually(t, "the group to agree on its members", func() bool {
+			return slices.Contains(b.messages(), "agreed members changed")
+		})
 	}
 	all[0].kill()
-	eventually(t, "a send after the loss of the master", func() bool { return all[1].send("later") == v2.Code_OK })
+	testkit.Eventually(t, "a send after the loss of the master", func() bool { return all[1].send("later") == v2.Code_OK })
 }

@@ -9,6 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
@@ -43,7 +44,7 @@ func TestAPointHasTheTablesAndTheAccounts(t *testing.T) {
 			rightsAt := configsyncv1.NewRightsServiceClient(g.dial(g.sync, g.root()))
 			accounts := need(rightsAt.ExportRights(g.ctx, &configsyncv1.ExportRightsRequest{}))(t).GetDocument()
 			b := need(bucket.Open(bucket.Config{URL: dir}))(t)
-			eventually(t, "a point with the message, the topic and the accounts", func() (found bool) {
+			testkit.Eventually(t, "a point with the message, the topic and the accounts", func() (found bool) {
 				for _, log := range need(remote.Logs(g.ctx, b))(t) {
 					objects := remote.New(b, log)
 					g.is("the listing", objects.List(g.ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {

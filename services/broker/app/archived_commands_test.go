@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
@@ -32,7 +33,7 @@ func TestCommandsNameWhatOnlyTheArchiveHas(t *testing.T) {
 		_, err := r.storage.Producer(client.ProducerOptions{}).Put(r.bounded(), filler)
 		r.must(err)
 	}
-	eventually(t, "the removal of the dead letter", func() bool {
+	testkit.Eventually(t, "the removal of the dead letter", func() bool {
 		qs, err := r.storage.Reader().Queues(r.bounded(), "%DLQ%billing")
 		return err == nil && len(qs) == 1 && qs[0].GetArchived() == 1
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -34,7 +35,7 @@ func startArchived(t *testing.T) (r *readRig, mount func()) {
 		r.must(err)
 	}
 	r.store(1)
-	eventually(t, "the removal of the first file", func() bool {
+	testkit.Eventually(t, "the removal of the first file", func() bool {
 		qs, err := r.storage.Reader().Queues(r.bounded(), "orders")
 		r.must(err)
 		return qs[0].GetArchived() == 4 && !qs[0].GetArchiveUnknown()
@@ -85,7 +86,7 @@ func TestConsumersWaitForTheArchiveAndThenReadIt(t *testing.T) {
 		b.Confirm(r.bounded(), len(b.Messages))
 	}
 	r.must(c.DeadLetter(r.bounded(), "old", "orders", handles[1]))
-	eventually(t, "the dead letter", func() bool {
+	testkit.Eventually(t, "the dead letter", func() bool {
 		dead, err := r.storage.Reader().Get(r.bounded(), &client.GetRequest{Topic: "%DLQ%old"})
 		r.must(err)
 		return len(dead.GetMessages()) == 1 &&

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/spawn"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
@@ -18,9 +19,7 @@ func TestConfigSyncIsTraced(t *testing.T) {
 	t.Parallel()
 	spans := &spantest.Recorder{}
 	collector, stop, err := spans.Listen(t.Context(), "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(stop)
 	nodes := freeNodes(t, 2)
 	file := write(t, "broker.yaml", "nodes: ["+strings.Join(nodes, ", ")+"]\nproxy: {autoCreateTopicEnable: true}\n"+
@@ -43,9 +42,7 @@ func TestConfigSyncIsTraced(t *testing.T) {
 	all[0].mustSend("The proxy creates the topic by a call within its process.")
 	_, err = configsyncv1.NewSubscriptionGroupServiceClient(conn).CreateSubscriptionGroup(t.Context(),
 		&configsyncv1.CreateSubscriptionGroupRequest{Group: &configsyncv1.SubscriptionGroup{Name: "billing"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	offsets := configsyncv1.NewOffsetServiceClient(conn)
 	if _, err := offsets.ResetDelay(t.Context(), &configsyncv1.ResetDelayRequest{Level: 3}); err != nil {
 		t.Fatal(err)
@@ -53,9 +50,7 @@ func TestConfigSyncIsTraced(t *testing.T) {
 	_, err = offsets.Reset(t.Context(), &configsyncv1.ResetRequest{
 		Topic: "orders", Group: "billing", QueueId: new(int32(0)), To: &configsyncv1.ResetRequest_Offset{},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 
 	for _, change := range []struct{ method, table, entry string }{
 		{"CreateTopic", "topics", "orders"},
@@ -83,9 +78,7 @@ func TestAnOperatorsChangesAreTracedWithoutFailedSpans(t *testing.T) {
 	for _, asBroker := range []bool{false, true} {
 		spans := &spantest.Recorder{}
 		collector, stop, err := spans.Listen(t.Context(), "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		t.Cleanup(stop)
 		r := startReadRig(t, asBroker, "proxy.classic.allowAdmin=true",
 			"telemetry.tracesExporter=otlp", "telemetry.endpoint="+collector, "telemetry.sampleRatio=0")

@@ -31,7 +31,7 @@ func TestAConfirmedTopicIsNotedAndSurvivesItsMaster(t *testing.T) {
 	if note.GetVersions().GetTopics().GetCounter() < version.GetCounter() {
 		t.Errorf("the slave's storage has noted %v, and the topics have %v", note, version)
 	}
-	eventually(t, "the new master to confirm a change of the topic alone", func() bool {
+	testkit.Eventually(t, "the new master to confirm a change of the topic alone", func() bool {
 		_, err := topics.Update(t.Context(), &config.Topic{Name: "orders", Order: true}, nil, false, config.Condition{})
 		return err == nil
 	})

@@ -215,7 +215,7 @@ func TestConsumerLeasesAndSettles(t *testing.T) {
 			t.Errorf("leased again: %v", what)
 		}
 		var dead groupnode.ReadResult
-		eventually(t, "the dead letter", func() bool {
+		testkit.Eventually(t, "the dead letter", func() bool {
 			var err error
 			dead, err = c.read(&storagev1.GetRequest{Topic: "%DLQ%g"})
 			c.must(err)

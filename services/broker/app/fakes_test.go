@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // sharedCalls are made in this order. $handle is the transaction id or the recall handle of the last put.
@@ -154,7 +155,7 @@ func TestTheFakesAnswerAsTheServicesDo(t *testing.T) {
 	broker := dialTarget(t, r.cfg.Storage.Advertise, r.cfg.ConfigSync.Advertise)
 	fakes := dialTarget(t, clienttest.Start(t, clienttest.Options{}).Addr(), tables.Nodes[0].Addr())
 	ctx := r.bounded()
-	eventually(t, "a master", func() bool { return errorOf(r.storage.FindMaster(ctx)) == nil })
+	testkit.Eventually(t, "a master", func() bool { return errorOf(r.storage.FindMaster(ctx)) == nil })
 	for _, c := range sharedCalls() {
 		fake, fakeErr := fakes.call(t, c.method, c.request)
 		got, err := broker.call(t, c.method, c.request)

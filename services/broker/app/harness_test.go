@@ -60,9 +60,7 @@ func load(t testing.TB, name, text string, sets ...string) loaded {
 func values(t testing.TB, cfg any) map[string]string {
 	t.Helper()
 	lines, err := service.Keys("broker", cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	all := map[string]string{}
 	for _, line := range lines {
 		_, value, _ := strings.Cut(line[:strings.LastIndex(line, ", variable ")], " = ")
@@ -100,9 +98,7 @@ func freeNodes(t *testing.T, n int) (entries []string) {
 	t.Cleanup(ports.Release)
 	for range n {
 		first, err := ports.Take(toConfigSync + 1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		entries = append(entries, spawn.Loopback(first))
 	}
 	return entries
@@ -140,23 +136,11 @@ func start(t *testing.T, dir string, args ...string) *child {
 
 func (c *child) kill() { _ = servicetest.End(c.t, c.cmd, syscall.SIGKILL) }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick, late := time.Tick(5*time.Millisecond), time.After(testkit.Patience)
-	for !ok() {
-		select {
-		case <-tick:
-		case <-late:
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
-}
-
 // ready waits until the broker says where clients connect.
 func (c *child) ready() *child {
 	c.t.Helper()
 	line := fmt.Sprintf(`msg="ready: RocketMQ's clients connect to this endpoint" endpoint=%s `, c.endpoint)
-	eventually(c.t, line, func() bool { return strings.Contains(c.log.String(), line) })
+	testkit.Eventually(c.t, line, func() bool { return strings.Contains(c.log.String(), line) })
 	return c
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -24,9 +25,7 @@ func TestAnIdleMasterAnswersFewCalls(t *testing.T) {
 		b.ready()
 	}
 	debug, err := net.ResolveTCPAddr("tcp", nodes[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	debug.Port += toDebug
 	answered := func() (sum int) {
 		for _, line := range servicetest.Metrics(t, debug) {
@@ -38,7 +37,7 @@ func TestAnIdleMasterAnswersFewCalls(t *testing.T) {
 		return sum
 	}
 	// Proxies call more often after their start, and while a busy machine delays the nodes.
-	eventually(t, "at most 25 calls a second", func() bool {
+	testkit.Eventually(t, "at most 25 calls a second", func() bool {
 		began, before := time.Now(), answered()
 		<-time.After(4 * time.Second)
 		rate := float64(answered()-before) / time.Since(began).Seconds()

@@ -101,20 +101,20 @@ func TestLiteTopicsExpireOnceTheyAreRead(t *testing.T) {
 	}))(t).GetToken()
 	r.send("a", "first life")
 	r.send("b", "for no group")
-	eventually(t, "the expiry of b alone", func() bool {
+	testkit.Eventually(t, "the expiry of b alone", func() bool {
 		b := &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue("chats", "b")}
 		expiries := &storagev1.ListQueuesRequest{Topic: liteexpiry.Topic}
 		return len(need(r.messages.ListQueues(r.ctx, expiries))(t).GetQueues()) == 1 &&
 			len(need(r.messages.ListQueues(r.ctx, b))(t).GetQueues()) == 0
 	})
 	r.consume(token, "first life")
-	eventually(t, "the expiry of a", func() bool { return r.count() == 0 && !r.hasOffset("a") })
+	testkit.Eventually(t, "the expiry of a", func() bool { return r.count() == 0 && !r.hasOffset("a") })
 	r.send("a", "second life")
 	r.consume(token, "second life")
 
 	r.send("a", "unread")
 	r.must(r.tables.Topics().Delete(r.ctx, "chats", config.Condition{}))
-	eventually(t, "the removal of the lite topics", func() bool { return r.count() == 0 && !r.hasOffset("a") })
+	testkit.Eventually(t, "the removal of the lite topics", func() bool { return r.count() == 0 && !r.hasOffset("a") })
 }
 
 func TestAnImportedOffsetHidesNoMessageOfALiteTopic(t *testing.T) {
@@ -125,7 +125,7 @@ func TestAnImportedOffsetHidesNoMessageOfALiteTopic(t *testing.T) {
 		Data: []byte(`{"offsetTable":{"%LMQ%$chats$gone@app":{0:1},"%LMQ%$chats$there@app":{0:1}}}`),
 	}
 	r.send("there", "read")
-	eventually(t, "the queue", func() bool {
+	testkit.Eventually(t, "the queue", func() bool {
 		req := &storagev1.ListQueuesRequest{LiteParent: "chats"}
 		queues := need(r.messages.ListQueues(r.ctx, req))(t).GetQueues()
 		return len(queues) == 1 && queues[0].GetMaxQueueOffset() == 1

@@ -8,6 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
@@ -25,12 +26,10 @@ func TestAPlannedChangeLogsNoWarning(t *testing.T) {
 		logged[b] = len(b.log.String())
 	}
 	conn, err := grpcx.Dial(nodes[1], grpcx.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer conn.Close()
 	next := storagev1.NewStorageAdminServiceClient(conn)
-	eventually(t, "a slave that can take over", func() bool {
+	testkit.Eventually(t, "a slave that can take over", func() bool {
 		st, _ := next.Status(t.Context(), &storagev1.StatusRequest{})
 		return st.GetFailover().GetGroupReady() && st.GetFailover().GetObstacle() == ""
 	})

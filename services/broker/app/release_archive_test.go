@@ -6,6 +6,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
@@ -49,7 +50,7 @@ func (r *released) hasAllThatWasArchived() {
 	var messages []*storagev1.StoredMessage
 	for _, q := range release.Stored[storagev1.Queue](t, r.from, "broker", "archived-queue") {
 		get := &client.GetRequest{Topic: q.GetTopic(), QueueId: q.GetQueueId()}
-		eventually(t, "the messages of "+q.String(), func() bool {
+		testkit.Eventually(t, "the messages of "+q.String(), func() bool {
 			got, _ := reader.Get(t.Context(), get) // A read fails until the node has listed the archive.
 			messages = append(messages, got.GetMessages()...)
 			get.QueueOffset += int64(len(got.GetMessages()))

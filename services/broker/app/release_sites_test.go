@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
@@ -58,7 +59,7 @@ func (r *released) dial(addr string) *grpc.ClientConn {
 func (r *released) awaitStatus(addr, what string, ok func(*storagev1.StatusResponse) bool) *storagev1.StatusResponse {
 	service := storagev1.NewStorageAdminServiceClient(r.dial(addr))
 	var status *storagev1.StatusResponse
-	eventually(r.t, what+" at "+addr, func() bool {
+	testkit.Eventually(r.t, what+" at "+addr, func() bool {
 		var err error
 		status, err = service.Status(r.t.Context(), &storagev1.StatusRequest{})
 		return err == nil && ok(status)
@@ -91,7 +92,7 @@ func (r *released) hasMessagesOfBothSites(addr string) {
 	t, service := r.t, storagev1.NewMessageServiceClient(r.dial(addr))
 	want := release.Stored[storagev1.StoredMessage](t, r.from, "broker", "sites-message")
 	var have []*storagev1.StoredMessage
-	eventually(t, "all messages at "+addr, func() bool {
+	testkit.Eventually(t, "all messages at "+addr, func() bool {
 		got, err := service.Get(t.Context(), &storagev1.GetRequest{Topic: "orders", QueueOffset: int64(len(have))})
 		have = append(have, got.GetMessages()...)
 		return err == nil && len(have) >= len(want)

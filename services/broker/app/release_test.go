@@ -106,7 +106,7 @@ func (r *released) hasMessagesAndTables() {
 	var messages []*storagev1.StoredMessage
 	for _, q := range queues {
 		var have []*client.Queue
-		eventually(t, "the end of "+q.String(), func() bool { // after a restore the queues are built from the log
+		testkit.Eventually(t, "the end of "+q.String(), func() bool { // after a restore the queues are built from the log
 			have, _ = reader.Queues(ctx, q.GetTopic())
 			return len(have) > 0 && have[0].GetMaxQueueOffset() >= q.GetMaxQueueOffset()
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
@@ -52,7 +53,7 @@ func TestRestoredGroupsNeitherRepeatNorSkip(t *testing.T) {
 			source := restore.Source{Bucket: need(bucket.Open(bucket.Config{URL: dir}))(t)}
 			for range 2 { // The first new point may have been under way already.
 				since := time.Now()
-				eventually(t, "a new point", func() bool {
+				testkit.Eventually(t, "a new point", func() bool {
 					_, err := r.storage.Producer(client.ProducerOptions{}).Put(r.bounded(), messageTo("filler"))
 					r.must(err)
 					all, _ := restore.List(t.Context(), source) // It fails until the archive has begun.

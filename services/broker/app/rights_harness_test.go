@@ -78,7 +78,7 @@ func startGuarded(t *testing.T, asBroker bool, sets ...string) *guarded {
 		need(g.config(g.root()).Topics().Create(g.ctx, topic, nil))(t)
 	}
 	admin := storagev1.NewStorageAdminServiceClient(g.dial(g.storage, g.root()))
-	eventually(t, "the topic table at the storage", func() bool { // without it, no topic is new
+	testkit.Eventually(t, "the topic table at the storage", func() bool { // without it, no topic is new
 		return need(admin.Status(g.ctx, &storagev1.StatusRequest{}))(t).GetTopicTable().GetKnown()
 	})
 	return g
@@ -118,9 +118,7 @@ func (g *guarded) checkLogs() {
 func need[V any](v V, err error) func(*testing.T) V {
 	return func(t *testing.T) V {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return v
 	}
 }
@@ -148,7 +146,7 @@ func (g *guarded) install(accounts ...rights.Account) {
 	want := status(g.sync)()
 	for _, addr := range []string{g.storage, g.proxy} {
 		has := status(addr)
-		eventually(g.t, "the accounts at "+addr, func() bool {
+		testkit.Eventually(g.t, "the accounts at "+addr, func() bool {
 			s := has()
 			return s.GetDocumentId() == want.GetDocumentId() && s.GetCounter() == want.GetCounter()
 		})
@@ -196,7 +194,7 @@ func (g *guarded) put(m *client.Message) *client.Result {
 	g.t.Helper()
 	c := g.client(g.root())
 	r := need(c.Producer(client.ProducerOptions{}).Put(g.ctx, m))(g.t)
-	eventually(g.t, "the message in its queue", func() bool {
+	testkit.Eventually(g.t, "the message in its queue", func() bool {
 		got, _ := c.Reader().Get(g.ctx, &client.GetRequest{Topic: m.GetTopic(), QueueOffset: max(r.GetQueueOffset(), 0)})
 		return r.GetQueueOffset() < 0 || len(got.GetMessages()) > 0
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 )
 
@@ -207,7 +208,7 @@ func TestRightsLeastGrantsOfGoClients(t *testing.T) {
 		running.Go(func() { g.is("the consumer", alone.Run(ctx), nil) })
 		running.Go(func() { g.is("the member", denialIn(shared.Run(ctx)), nil) })
 		reader, offsets := g.client(g.root()).Reader(), g.config(g.root()).Offsets()
-		eventually(t, "two dead letters, and the consumer's offset", func() bool {
+		testkit.Eventually(t, "two dead letters, and the consumer's offset", func() bool {
 			dead, _ := reader.Get(g.ctx, &client.GetRequest{Topic: "%DLQ%shop"})
 			held, _ := offsets.Query(g.ctx, "shop-alone", "orders")
 			return len(dead.GetMessages()) == 2 && len(held) == 1 && held[0].GetOffset() == 2
@@ -313,7 +314,9 @@ func TestRightsRevocationEndsWaitingCalls(t *testing.T) {
 				Group: "shop", Topic: "orders", ClientID: "a", Start: coordinator.StartLatest, Wait: time.Minute,
 			}))
 		}()
-		eventually(t, "the waiting member", func() bool { return need(watcher.Describe(g.ctx, "shop"))(t).GetMemberCount() == 1 })
+		testkit.Eventually(t, "the waiting member", func() bool {
+			return need(watcher.Describe(g.ctx, "shop"))(t).GetMemberCount() == 1
+		})
 		began := time.Now()
 		g.install(g.Account("app", "Sub Group:shop"))
 		g.is("one call", <-ended, rights.ErrDenied)

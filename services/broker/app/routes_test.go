@@ -32,9 +32,7 @@ type classicConn struct {
 func (c *child) classic() classicConn {
 	c.t.Helper()
 	conn, err := new(net.Dialer).DialContext(c.t.Context(), "tcp", c.endpoint)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	c.t.Cleanup(func() { _ = conn.Close() })
 	return classicConn{conn, c.t}
 }
@@ -49,9 +47,7 @@ func (c classicConn) call(request []byte) string {
 	if err = errors.Join(err, writeErr, binary.Read(c, binary.BigEndian, &size)); err == nil {
 		_, err = io.CopyN(&answer, c, int64(size))
 	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	return answer.String()
 }
 
@@ -65,16 +61,14 @@ func (c *child) report() *clusterv1.Proxy {
 	conn := servicetest.Dial(c.t, c.endpoint)
 	defer conn.Close()
 	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(c.t.Context(), &clusterv1.DescribeRequest{})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	return resp.GetProxies()[0]
 }
 
 // agreedMaster waits until all these brokers name the master's node, and returns its place among them.
 func agreedMaster(t *testing.T, brokers []*child) (master int) {
 	t.Helper()
-	eventually(t, "routes that name the master", func() bool {
+	testkit.Eventually(t, "routes that name the master", func() bool {
 		master = slices.IndexFunc(brokers, func(b *child) bool { return b.report().GetNode().GetMaster() })
 		return master >= 0 && !slices.ContainsFunc(brokers, func(b *child) bool {
 			c := b.classic()
@@ -100,16 +94,18 @@ func TestAStoppingMasterClosesItsFolderAndServesItsClassicClients(t *testing.T) 
 	old := brokers[agreedMaster(t, brokers)]
 	producer := old.classic()
 	sends := func() bool { return strings.Contains(producer.call(sendFrame(0)), `"code":0,`) }
-	eventually(t, "a confirmed send", sends)
+	testkit.Eventually(t, "a confirmed send", sends)
 	mustRun(t, old.cmd.Dir, ctl, "status", "--wait", "--addr", nodes, "--context", "none")
 
 	testkit.Must(t, old.cmd.Process.Signal(syscall.SIGTERM))
-	eventually(t, "the early stop", func() bool { return strings.Contains(old.log.String(), "data folder is closed") })
+	testkit.Eventually(t, "the early stop", func() bool {
+		return strings.Contains(old.log.String(), "data folder is closed")
+	})
 	if _, err := os.Stat(filepath.Join(old.cmd.Dir, "data", "abort")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a kill would now be an unclean stop: %v", err)
 	}
 	next := brokers[agreedMaster(t, brokers)]
-	eventually(t, "a confirmed send by the old route", sends)
+	testkit.Eventually(t, "a confirmed send by the old route", sends)
 	testkit.Must(t, errors.Join(producer.Close(), old.cmd.Wait()))
 
 	// A client that only asks a slave for routes does not hold it.
@@ -129,7 +125,7 @@ func TestAStoppingMasterClosesItsFolderAndServesItsClassicClients(t *testing.T) 
 
 func (c *child) hasRoutes(want clusterv1.ClassicRoutes) {
 	c.t.Helper()
-	eventually(c.t, want.String(), func() bool { return c.report().GetClassic().GetRoutes() == want })
+	testkit.Eventually(c.t, want.String(), func() bool { return c.report().GetClassic().GetRoutes() == want })
 }
 
 func TestTheKindOfRoutesOutlastsARestartAndARestore(t *testing.T) {

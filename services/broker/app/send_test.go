@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
@@ -40,7 +41,7 @@ func (c *pullClient) confirmed() {
 
 // awaitMasterFound waits until the proxy knows that the storage of its process is the master.
 func (r *readRig) awaitMasterFound(t *testing.T) {
-	eventually(t, "the proxy to find its master", func() bool {
+	testkit.Eventually(t, "the proxy to find its master", func() bool {
 		return strings.Contains(r.log.String(), "master found") || strings.Contains(r.log.String(), "ready: ")
 	})
 }
@@ -48,9 +49,7 @@ func (r *readRig) awaitMasterFound(t *testing.T) {
 func TestSendsOfAConnectionAreStoredInTheirOrder(t *testing.T) {
 	t.Parallel()
 	collector, stop, err := new(spantest.Recorder).Listen(t.Context(), "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(stop)
 	traced := []string{"telemetry.tracesExporter=otlp", "telemetry.endpoint=" + collector, "telemetry.sampleRatio=0.2"}
 	for _, form := range []struct {
@@ -91,9 +90,7 @@ func TestAnExporterAddsNoAllocationsToWhatIsNotSampled(t *testing.T) {
 	measure := func(asBroker bool, exporter string) (send, pull float64) {
 		t.Run(fmt.Sprint(asBroker, exporter), func(t *testing.T) {
 			collector, stop, err := new(spantest.Recorder).Listen(t.Context(), "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			t.Cleanup(stop)
 			r := startReadRig(t, asBroker,
 				"telemetry.tracesExporter="+exporter, "telemetry.endpoint="+collector, "telemetry.sampleRatio=0")

@@ -71,13 +71,13 @@ func (s *site) commit(offset int64) {
 	service, req := s.offsets(), &configsyncv1.CommitRequest{
 		Offset: &configsyncv1.ConsumerOffset{Group: "g", Topic: "orders", Offset: offset}, Durable: true,
 	}
-	eventually(s.t, "a commit", func() bool { _, err := service.Commit(s.t.Context(), req); return err == nil })
+	testkit.Eventually(s.t, "a commit", func() bool { _, err := service.Commit(s.t.Context(), req); return err == nil })
 }
 
 func (s *site) hasOffset(want int64) {
 	s.t.Helper()
 	service := s.offsets()
-	eventually(s.t, "the offset", func() bool {
+	testkit.Eventually(s.t, "the offset", func() bool {
 		resp, _ := service.Query(s.t.Context(), &configsyncv1.QueryRequest{Group: "g", Topic: "orders"})
 		return len(resp.GetOffsets()) == 1 && resp.GetOffsets()[0].GetOffset() == want
 	})
@@ -86,7 +86,7 @@ func (s *site) hasOffset(want int64) {
 func (s *site) await(what string, ok func(*storagev1.StatusResponse) bool) {
 	s.t.Helper()
 	service := storagev1.NewStorageAdminServiceClient(servicetest.Dial(s.t, s.address))
-	eventually(s.t, what, func() bool {
+	testkit.Eventually(s.t, what, func() bool {
 		st, err := service.Status(s.t.Context(), &storagev1.StatusRequest{})
 		return err == nil && ok(st)
 	})
@@ -95,7 +95,7 @@ func (s *site) await(what string, ok func(*storagev1.StatusResponse) bool) {
 func (s *site) insist(bodies ...string) {
 	s.t.Helper()
 	for _, body := range bodies {
-		eventually(s.t, "a send", func() bool { return s.send(body) == v2.Code_OK })
+		testkit.Eventually(s.t, "a send", func() bool { return s.send(body) == v2.Code_OK })
 	}
 }
 
@@ -106,18 +106,14 @@ func (s *site) takeOver(known string, force bool) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), testkit.Patience)
 	defer cancel()
 	c, err := admin.Open(ctx, []string{known}, admin.Options{Timeout: testkit.Patience, Patience: testkit.Patience})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, err)
 	defer c.Close()
 	if r := (admin.RoleRequest{Address: s.address}); force {
 		_, err = c.Promote(ctx, r, true)
 	} else {
 		_, err = c.ChangeSite(ctx, r, storagev1.SiteAction_SITE_ACTION_SWITCH)
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, err)
 }
 
 // refusesCommands checks that tandemctl neither sends nor changes anything through a site in half a drill.
@@ -181,7 +177,7 @@ func TestOffsetsFollowTheServingSite(t *testing.T) {
 	remote.await("the link", func(st *storagev1.StatusResponse) bool {
 		return st.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
 	})
-	eventually(t, "the refusal of half a drill", func() bool {
+	testkit.Eventually(t, "the refusal of half a drill", func() bool {
 		return strings.Contains(remote.log.String(), "the node runs no drill")
 	})
 	remote.refusesCommands()

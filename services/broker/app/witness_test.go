@@ -53,7 +53,7 @@ func TestAPairWithAWitnessGoesOnWithOneNode(t *testing.T) {
 			all[0].mustSend("before")
 			all[victim].kill()
 			// The send creates its topic if the new master has not got that yet.
-			eventually(t, "a send to one node", func() bool { return all[1-victim].send("after") == v2.Code_OK })
+			testkit.Eventually(t, "a send to one node", func() bool { return all[1-victim].send("after") == v2.Code_OK })
 			failUntilDead(t, nodes[1-victim])
 		})
 	}
@@ -73,7 +73,7 @@ func startPair(t *testing.T) (nodes []string, all []*child) {
 	for i, b := range all {
 		b.ready()
 		admin := storagev1.NewStorageAdminServiceClient(servicetest.Dial(t, nodes[i]))
-		eventually(t, "failover to be ready", func() bool {
+		testkit.Eventually(t, "failover to be ready", func() bool {
 			st, _ := admin.Status(t.Context(), &storagev1.StatusRequest{})
 			return st.GetFailover().GetGroupReady()
 		})
@@ -91,57 +91,51 @@ func startPair(t *testing.T) (nodes []string, all []*child) {
 // sent back.
 func failUntilDead(t *testing.T, addr string) {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
 	at, err := parseNode("", addr)
-	must(err)
+	testkit.Must(t, err)
 	o := coordinator.Options{
 		Storage: client.Options{Addresses: []string{addr}},
 		Config:  config.Options{Addresses: []string{at.address(toConfigSync)}},
 	}
 	tables, err := config.Dial(o.Config)
-	must(err)
+	testkit.Must(t, err)
 	defer tables.Close()
 	messages, err := client.Dial(ctx, o.Storage)
-	must(err)
+	testkit.Must(t, err)
 	defer messages.Close()
 	c, err := coordinator.Dial(o)
-	must(err)
+	testkit.Must(t, err)
 	defer c.Close()
 	_, err = tables.Topics().Create(ctx, &config.Topic{Name: "fresh"}, nil)
-	must(err)
+	testkit.Must(t, err)
 	_, err = tables.Groups().Create(ctx, &config.Group{Name: "g"}, nil)
-	must(err)
+	testkit.Must(t, err)
 	_, err = messages.Producer(client.ProducerOptions{}).Put(ctx, &client.Message{Topic: "fresh", Body: []byte("m")})
-	must(err)
+	testkit.Must(t, err)
 	receive := func() coordinator.Delivery {
 		t.Helper()
 		b, err := c.Receive(ctx, coordinator.Request{
 			Group: "g", Topic: "fresh", Wait: testkit.Patience, MaxAttempts: -1, Start: coordinator.StartEarliest,
 		})
-		must(err)
+		testkit.Must(t, err)
 		defer b.Done(len(b.Messages))
 		if len(b.Messages) != 1 {
 			t.Fatalf("%d messages", len(b.Messages))
 		}
 		return b.Messages[0]
 	}
-	must(c.ChangeInvisible(ctx, "g", "fresh", receive().Handle, time.Millisecond))
-	must(c.DeadLetter(ctx, "g", "fresh", receive().Handle))
-	eventually(t, "the dead letter to enter its queue", func() bool {
+	testkit.Must(t, c.ChangeInvisible(ctx, "g", "fresh", receive().Handle, time.Millisecond))
+	testkit.Must(t, c.DeadLetter(ctx, "g", "fresh", receive().Handle))
+	testkit.Eventually(t, "the dead letter to enter its queue", func() bool {
 		resp, err := c.DeadLetterQueues(ctx, "g")
-		must(err)
+		testkit.Must(t, err)
 		return len(resp.GetQueues()) > 0 && resp.GetQueues()[0].GetWaiting() == 1
 	})
 	results, err := c.Resend(ctx, &configsyncv1.ResendDeadLettersRequest{Group: "g", QueueOffsets: []int64{0}})
 	if err != nil || results[0].GetOutcome() != configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT {
 		t.Fatalf("resend: %v, %v", results, err)
 	}
-	must(errors.Join(c.Ack(ctx, "g", "fresh", receive().Handle)...))
+	testkit.Must(t, errors.Join(c.Ack(ctx, "g", "fresh", receive().Handle)...))
 }

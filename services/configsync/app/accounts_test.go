@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
 )
@@ -68,9 +69,7 @@ func (n *node) rightsAs(who grpcx.Credentials) *config.Rights {
 		Addresses: []string{n.cfg.Listen}, Credentials: who, Timeout: patience,
 		TryTimeout: patience,
 	})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	n.t.Cleanup(func() { _ = c.Close() })
 	return c.Rights()
 }
@@ -102,9 +101,7 @@ func (k *keyed) change(n *node, changes ...*config.RightsChange) {
 func (k *keyed) refused(n *node, want error, changes ...*config.RightsChange) {
 	k.t.Helper()
 	conn, err := grpcx.Dial(n.cfg.Listen, grpcx.ClientOptions{Credentials: k.root})
-	if err != nil {
-		k.t.Fatal(err)
-	}
+	testkit.Must(k.t, err)
 	defer conn.Close()
 	until(k.t, want.Error(), func(ctx context.Context) (bool, string) {
 		ctx, cancel := context.WithTimeout(ctx, 1500*time.Millisecond)
@@ -158,9 +155,7 @@ func (n *node) rightsCopy() string {
 func (k *keyed) export(n *node) []byte {
 	k.t.Helper()
 	data, err := n.rightsAs(k.root).Export(k.t.Context())
-	if err != nil {
-		k.t.Fatal(err)
-	}
+	testkit.Must(k.t, err)
 	return data
 }
 

@@ -17,6 +17,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // led makes one writable master whose storage has queues 0 and 1 of TopicA, from 5 to 100.
@@ -283,9 +284,7 @@ func TestCommitStream(t *testing.T) {
 	t.Parallel()
 	m, _ := led(t)
 	stream, err := m.offsets().CommitStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	const requests = 50
 	for i := range uint64(requests) {
 		offsets := []*configsyncv1.ConsumerOffset{{Topic: topicA, Group: groupA, Offset: int64(i)}}
@@ -346,13 +345,9 @@ func TestDiff(t *testing.T) {
 	same(t, a)
 	same(t, b)
 	stream, err := a.admin().Diff(t.Context(), &configsyncv1.DiffRequest{Address: b.cfg.Listen})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	resp, err := stream.Recv()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var got []string
 	for _, d := range resp.GetDifferences() {
 		got = append(got, fmt.Sprintf("%s %s %v/%v", d.GetKey(), d.GetField(), d.GetHere() != "", d.GetThere() != ""))
@@ -371,9 +366,7 @@ func TestStorageAtAnotherPort(t *testing.T) {
 	t.Parallel()
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var served sync.WaitGroup
 	served.Go(func() {
 		for {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -59,9 +60,7 @@ func filled(t *testing.T) (*node, map[string]string) {
 		m.createGroups(fmt.Sprintf("Group%d", i))
 		m.commit("Topic0", "Group0", int64(10+i))
 		_, err := m.offsets().CommitDelay(t.Context(), &configsyncv1.CommitDelayRequest{Offsets: []*configsyncv1.DelayOffset{{Level: 1, Offset: int64(i + 1)}}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		m.await("files", func(st *configsyncv1.StatusResponse) bool {
 			return !slices.ContainsFunc(entry.Kinds(), func(k entry.Kind) bool {
 				state := m.app.registry.State(k)
@@ -202,9 +201,7 @@ func TestKills(t *testing.T) {
 			_, err := m.offsets().Commit(t.Context(), &configsyncv1.CommitRequest{
 				Offset: &configsyncv1.ConsumerOffset{Topic: "TopicX", Group: "GroupX", Offset: durable}, Durable: true,
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 		}
 		m.kill()
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestCredentialsFile(t *testing.T) {
@@ -41,9 +42,7 @@ func TestTheBrokersCertificate(t *testing.T) {
 		good     bool
 	}{{"", "127.0.0.1", true}, {ca, "127.0.0.1", true}, {ca, "localhost", false}} {
 		dial, err := (&Master{TLS: true, TLSCAFile: tc.ca}).dialer(plain)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		conn, err := dial(t.Context(), "tcp", strings.Replace(server.Listener.Addr().String(), "127.0.0.1", tc.host, 1))
 		if (err == nil) != tc.good || err != nil && !strings.Contains(err.Error(), "not localhost") {
 			t.Errorf("%+v: %v", tc, err)

@@ -40,9 +40,7 @@ func startConfirming(t *testing.T) ([]*node, []*fakeStorage, *config.Client) {
 	c, err := config.Dial(config.Options{
 		Addresses: []string{nodes[0].cfg.Listen, nodes[1].cfg.Listen}, Timeout: testkit.Patience, TryTimeout: testkit.Patience,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
 	return nodes, storages, c
 }
@@ -59,9 +57,7 @@ func TestAnOperatorsChangesNeedAPeer(t *testing.T) {
 	nodes[0].commit("kept", "idle", 0)
 	nodes[1].halt()
 	admin, err := c.Admin(nodes[0].cfg.Listen)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	topic, group := &config.Topic{Name: "auto", Order: true}, &config.Group{Name: "auto", RetryMaxTimes: new(int32(3))}
 	err = errors.Join(errorOfCall(c.Topics().CreateForClient(ctx, topic)), errorOfCall(c.Groups().CreateForClient(ctx, group)))
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
@@ -25,9 +26,7 @@ func TestCheckBringsALittleDelta(t *testing.T) {
 			Caller:   &configsyncv1.Caller{Cluster: m.cfg.BrokerClusterName, BrokerName: m.cfg.BrokerName, NodeId: 5, AnyRole: true},
 			Versions: []*configsyncv1.TableVersion{have}, Deltas: deltas,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return resp.GetKinds()[0]
 	}
 	none := &configsyncv1.TableVersion{Kind: configsyncv1.Kind_KIND_TOPICS}

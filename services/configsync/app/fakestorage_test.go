@@ -14,6 +14,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // queueEnds are a queue's first and next offset, and the next one as it was where the epoch began.
@@ -66,29 +67,31 @@ func newFakeStorage(t testing.TB, id int64) *fakeStorage {
 	t.Helper()
 	f := &fakeStorage{id: id, addr: servicetest.FreeAddr(t), queues: map[string]queueEnds{}, changed: make(chan struct{})}
 	server, err := grpcx.NewServer(grpcx.ServerOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	storagev1.RegisterStorageAdminServiceServer(server, f)
 	storagev1.RegisterMessageServiceServer(server, f)
 	storagev1.RegisterDeliveryServiceServer(server, f)
 	storagev1.RegisterReplicationServiceServer(server, f)
 	clusterv1.RegisterDiscoveryServiceServer(server, f)
+	serveFake(t, "fake storage", server, f.addr)
+	return f
+}
+
+// serveFake serves at addr until the test ends.
+func serveFake(t testing.TB, name string, server *grpcx.Server, addr string) {
+	t.Helper()
 	var lc net.ListenConfig
-	ln, err := lc.Listen(t.Context(), "tcp", f.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln, err := lc.Listen(t.Context(), "tcp", addr)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ctx, ln) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-served; err != nil {
-			t.Errorf("fake storage: %v", err)
+			t.Errorf("%s: %v", name, err)
 		}
 	})
-	return f
 }
 
 func (*fakeStorage) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {

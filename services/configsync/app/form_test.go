@@ -40,9 +40,7 @@ func TestCheckSaysWhatTheNextStartDoes(t *testing.T) {
 					if err == nil {
 						err = os.WriteFile(filepath.Join(dir, tc.database, file), []byte("x"), 0o600)
 					}
-					if err != nil {
-						t.Fatal(err)
-					}
+					testkit.Must(t, err)
 				}
 			}
 			n := newNode(t, 0, asyncMaster)

@@ -8,14 +8,13 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestRightsRemotingTakesOnlyLegacyPeers(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer ln.Close()
 	a := &app{
 		cfg: &Config{Remoting: Remoting{LegacyPeers: []string{"::ffff:127.0.0.2"}}},
@@ -23,9 +22,7 @@ func TestRightsRemotingTakesOnlyLegacyPeers(t *testing.T) {
 	}
 	dial := func(from byte) net.Conn {
 		conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, from)}}).Dial("tcp", ln.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		t.Cleanup(func() { conn.Close() })
 		return conn
 	}

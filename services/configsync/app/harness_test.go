@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -385,9 +386,7 @@ func (n *node) names() []string {
 func (n *node) export() map[string]string {
 	n.t.Helper()
 	stream, err := n.admin().Export(n.t.Context(), &configsyncv1.ExportRequest{})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	out := map[string]string{}
 	for {
 		resp, err := stream.Recv()

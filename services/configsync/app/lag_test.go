@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -21,9 +22,7 @@ func (n *node) lags(req *configsyncv1.ListLagRequest) (all []string) {
 	n.t.Helper()
 	for {
 		resp, err := n.offsets().ListLag(n.t.Context(), req)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		testkit.Must(n.t, err)
 		for _, l := range resp.GetLags() {
 			all = append(all, fmt.Sprintf("%s@%s/%d at %d: %d", l.GetTopic(), l.GetGroup(), l.GetQueueId(), l.GetOffset(), l.GetLag()))
 		}
@@ -151,9 +150,7 @@ func TestADeletedGroupHasNoLag(t *testing.T) {
 	m.commit(topicA, groupA, 90)
 	m.commit(topicA, "Unlisted", 99)
 	_, err := m.groups().DeleteSubscriptionGroup(t.Context(), &configsyncv1.DeleteSubscriptionGroupRequest{Name: groupA})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	m.halt()
 	m.start().awaitOpen()
 	m.expect("offsets", m.lags(&configsyncv1.ListLagRequest{}), "TopicA@GroupA/0 at 90: 0", "TopicA@Unlisted/0 at 99: 1")
@@ -245,9 +242,7 @@ func TestAnImportBringsNoDeletions(t *testing.T) {
 	m.createGroups("Gone")
 	m.commit(topicA, "Gone", 90)
 	_, err := m.groups().DeleteSubscriptionGroup(t.Context(), &configsyncv1.DeleteSubscriptionGroupRequest{Name: "Gone"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	const file = `{"offsetTable": {"TopicA@GroupA": {"0": 99}, "TopicA@Gone": {"0": 90},
 		"TopicA@CID_RMQ_SYS_TANDEM_DELETED": {"0": 50},
 		"rmq_sys_TANDEM_DELETED@GroupA": {"0": 0}, "rmq_sys_TANDEM_DELETED@Gone": {"0": 0}}}`

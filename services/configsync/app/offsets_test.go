@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 const (
@@ -79,9 +80,7 @@ func TestTenSwaps(t *testing.T) {
 		_, err := m.offsets().CommitDelay(t.Context(), &configsyncv1.CommitDelayRequest{
 			Offsets: []*configsyncv1.DelayOffset{{Level: 3, Offset: before + 10}},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 	same(t, g...)
 	if got := g[0].offset(topicA, groupA); got != 100 {
@@ -93,9 +92,7 @@ func TestTenSwaps(t *testing.T) {
 func (n *node) delay(level int32) int64 {
 	n.t.Helper()
 	resp, err := n.offsets().QueryDelay(n.t.Context(), &configsyncv1.QueryDelayRequest{})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	for _, o := range resp.GetOffsets() {
 		if o.GetLevel() == level {
 			return o.GetOffset()

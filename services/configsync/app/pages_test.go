@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -30,9 +31,7 @@ func TestListsOfLargeEntries(t *testing.T) {
 	var topics, groups []string
 	for token, first := "", true; first || token != ""; first = false {
 		page, err := a.topics().ListTopics(t.Context(), &configsyncv1.ListTopicsRequest{PageToken: token, PageSize: 1000, Prefix: "Large"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, x := range page.GetTopics() {
 			topics = append(topics, x.GetName())
 		}
@@ -40,9 +39,7 @@ func TestListsOfLargeEntries(t *testing.T) {
 	}
 	for token, first := "", true; first || token != ""; first = false {
 		page, err := a.groups().ListSubscriptionGroups(t.Context(), &configsyncv1.ListSubscriptionGroupsRequest{PageToken: token, PageSize: 1000, Prefix: "Large"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, x := range page.GetGroups() {
 			groups = append(groups, x.GetName())
 		}
@@ -54,18 +51,14 @@ func TestListsOfLargeEntries(t *testing.T) {
 		}
 	}
 	stream, err := a.admin().Diff(t.Context(), &configsyncv1.DiffRequest{Address: b.cfg.Listen, Kinds: []configsyncv1.Kind{configsyncv1.Kind_KIND_TOPICS}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	differences := 0
 	for {
 		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		differences += len(resp.GetDifferences())
 	}
 	if differences != entries {
@@ -78,9 +71,7 @@ func TestAStreamOfHugeNames(t *testing.T) {
 	t.Parallel()
 	m := newNode(t, 0, asyncMaster).start().awaitOpen()
 	stream, err := m.offsets().CommitStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	const offsets, requests = 1000, 3
 	for i := range requests {
 		req := &configsyncv1.CommitStreamRequest{Sequence: uint64(i) + 1}
@@ -100,9 +91,7 @@ func TestAStreamOfHugeNames(t *testing.T) {
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		failures, last = failures+len(resp.GetFailures()), resp.GetSequence()
 		for _, f := range resp.GetFailures() {
 			if f.GetReason() != "INVALID_NAME" || f.GetOffset().GetGroup() != groupA || !strings.HasPrefix(f.GetOffset().GetTopic(), "éé") {

@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -42,9 +43,7 @@ func newFakeJava(t testing.TB) *fakeJava {
 	t.Helper()
 	f := &fakeJava{tables: map[entry.Kind]string{}}
 	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	f.addr = ln.Addr().String()
 	t.Cleanup(func() { ln.Close() })
 	go func() {
@@ -242,9 +241,7 @@ func TestWrongAnswersOfAJavaMaster(t *testing.T) {
 func (n *node) refusals(reason string) map[configsyncv1.Kind]int64 {
 	n.t.Helper()
 	st, err := n.admin().Status(n.t.Context(), &configsyncv1.StatusRequest{})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	out := map[configsyncv1.Kind]int64{}
 	for _, k := range st.GetKinds() {
 		out[k.GetKind()] = k.GetRefused()[reason]
@@ -281,9 +278,7 @@ func TestJavaMasterWithLowerOffsets(t *testing.T) {
 		t.Errorf("the offset is %d, not 150", got)
 	}
 	stream, err := s.admin().Diff(t.Context(), &configsyncv1.DiffRequest{Address: f.addr, Kinds: []configsyncv1.Kind{configsyncv1.Kind_KIND_CONSUMER_OFFSETS}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	resp, err := stream.Recv()
 	if err != nil || len(resp.GetDifferences()) != 1 || resp.GetDifferences()[0].GetHere() != "150" || resp.GetDifferences()[0].GetThere() != "100" {
 		t.Errorf("Diff shows %v, %v", resp, err)
@@ -340,9 +335,7 @@ func TestTablesAboveFourMiB(t *testing.T) {
 func (n *node) call(addr string) *remoting.Conn {
 	n.t.Helper()
 	conn, err := remoting.Connect(n.t.Context(), (&net.Dialer{Timeout: patience}).DialContext, addr, 64<<20)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	n.t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -406,9 +399,7 @@ func TestJavaSlavesOfATandemPair(t *testing.T) {
 func below(t testing.TB, addr string) string {
 	t.Helper()
 	out, err := vipChannelAddress(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return out
 }
 

@@ -7,6 +7,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestARetiredBrokerGroupGetsNoWritableTopic(t *testing.T) {
@@ -15,9 +16,7 @@ func TestARetiredBrokerGroupGetsNoWritableTopic(t *testing.T) {
 	const read, readWrite = 4, 6
 	done := func(_ any, err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 	topic := func(name string, perm int32) *configsyncv1.Topic { return &configsyncv1.Topic{Name: name, Perm: &perm} }
 	create := func(name string, perm int32) {

@@ -125,9 +125,7 @@ func TestTraceOfEachChangeReachesTheSlaves(t *testing.T) {
 	changes("DeleteTopic", entry.Topics, "T")(topics.DeleteTopic(sampled(t, spans),
 		&configsyncv1.DeleteTopicRequest{Name: "T"}))
 	stream, err := master.admin().Import(sampled(t, spans))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	_ = stream.Send(&configsyncv1.ImportRequest{ // CloseAndRecv returns its error.
 		Mode: configsyncv1.ImportMode_IMPORT_MODE_MERGE, Kind: configsyncv1.Kind_KIND_TOPICS,
 		Data: []byte(tableText(entry.Topics, entry.Version{}, 2)),
@@ -150,9 +148,7 @@ func TestTraceOfACommitStreamIsBounded(t *testing.T) {
 			Sequence: uint64(i), Offsets: []*configsyncv1.ConsumerOffset{{Topic: "T", Group: "G", Offset: i}},
 		})
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n.awaitOffset("T", "G", 40)
 	n.halt()
 	all := spans.Spans()

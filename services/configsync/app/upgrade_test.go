@@ -9,6 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 )
 
@@ -41,9 +42,7 @@ func TestLiteEntriesWaitForTheLastProxy(t *testing.T) {
 		return grpcx.FromStatus(err)
 	}
 	err := errors.Join(topic("old", "LITE"), announce(false), topic("old", "lite"), topic("chat", "PRIORITY"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for _, err := range []error{topic("chat", "LITE"), topic("new", "LITE"), group(), imported()} {
 		if !errors.Is(err, rpc.ErrOldRelease) || !strings.Contains(err.Error(), "the proxy :8081 on h") {
 			t.Errorf("%v, want a refusal that names the proxy", err)

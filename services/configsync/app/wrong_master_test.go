@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
@@ -49,24 +49,9 @@ func newFakeMaster(t *testing.T) *fakeMaster {
 	t.Helper()
 	f := &fakeMaster{addr: servicetest.FreeAddr(t), epoch: 1, tables: map[entry.Kind]*table.Table{}, over: make(chan struct{})}
 	server, err := grpcx.NewServer(grpcx.ServerOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	configsyncv1.RegisterConfigSyncServiceServer(server, f)
-	var lc net.ListenConfig
-	ln, err := lc.Listen(t.Context(), "tcp", f.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(ctx, ln) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-served; err != nil {
-			t.Errorf("fake master: %v", err)
-		}
-	})
+	serveFake(t, "fake master", server, f.addr)
 	return f
 }
 
@@ -168,9 +153,7 @@ func tableText(k entry.Kind, version entry.Version, count int) string {
 func decoded(t *testing.T, k entry.Kind, version entry.Version, count int) *table.Table {
 	t.Helper()
 	tab, err := jsonfile.Decode(k, []byte(tableText(k, version, count)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return tab
 }
 

@@ -59,9 +59,7 @@ func TestDiskFull(t *testing.T) {
 func flood(t *testing.T, l *testNode, tag string, do func()) (acked, from uint64) {
 	t.Helper()
 	stream, err := l.ledger().AppendStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	many := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -35,9 +35,7 @@ func TestAddressOfAnotherGroup(t *testing.T) {
 			late := goClient(t, g[2], g[0], g[1])
 			for _, c := range []*ledger.Client{early, late} {
 				done, err := c.Appender(ledger.AppenderOptions{}).Append(ctx, []byte("new"))
-				if err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, err)
 				if e, err := c.Get(ctx, done.GetIndex(), ledger.Linearizable); err != nil || string(e.GetBody()) != "new" {
 					t.Errorf("%.40v, %v", e, err)
 				}
@@ -79,9 +77,7 @@ func TestSlowMembersAreWaitedFor(t *testing.T) {
 	}
 	began := time.Now()
 	c, err := ledger.Dial(ledger.Options{Addresses: addresses, Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	if _, err := c.Appender(ledger.AppenderOptions{}).Append(t.Context(), []byte("new")); err != nil {
 		t.Fatal(err)
@@ -101,9 +97,7 @@ func TestANamedGroupIsWaitedFor(t *testing.T) {
 	c, err := ledger.Dial(ledger.Options{
 		Addresses: []string{other[0].cfg.Listen, own[0].cfg.Listen}, Group: own[0].cfg.Group, Timeout: testkit.Patience,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	appender := c.Appender(ledger.AppenderOptions{})
 	brief, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)

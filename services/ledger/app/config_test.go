@@ -152,9 +152,7 @@ func TestCheckCommand(t *testing.T) {
 	}
 	name := filepath.Join(dir, "data", "00000000000000131072")
 	data, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	data[0] = 7
 	testkit.Must(t, os.WriteFile(name, data, 0o600))
 	if err := check(dir); errdefs.ReasonOf(err) != "DAMAGED" || !strings.Contains(out.String(), "at offset 131072") {
@@ -173,17 +171,13 @@ func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	name := servicetest.SelfSigned(t)
 	cert, err := tls.LoadX509KeyPair(name+".crt", name+".key")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	g := newGroup(t, 3, func(c *Config) {
 		c.TLS = grpcx.TLSSection{CertFile: name + ".crt", KeyFile: name + ".key", CAFile: name + ".crt", RequireClientCert: true}
 	})
 	pool := x509.NewCertPool()
 	pem, err := os.ReadFile(name + ".crt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	pool.AppendCertsFromPEM(pem)
 	for _, s := range g {
 		s.bootstrap().start()
@@ -194,9 +188,7 @@ func TestMutualTLS(t *testing.T) {
 		s.conn, err = grpc.NewClient(s.cfg.Listen, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
 			Certificates: []tls.Certificate{cert}, RootCAs: pool, MinVersion: tls.VersionTLS13,
 		})))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 	last := newClient(t).put(g, "x").GetIndex()
 	for _, s := range g {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
 
@@ -30,9 +31,7 @@ func TestDamagedLeaderHandsOver(t *testing.T) {
 				s.awaitCommit(last)
 			}
 			file, err := damaged.fs.OpenFile(fmt.Sprintf("%s/%s/%020d", damaged.cfg.StorePath, folder, 0), os.O_RDWR, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			if _, err = file.WriteAt(zeros, at); errors.Join(err, file.Close()) != nil {
 				t.Fatal("the file was not changed:", err)
 			}

@@ -89,9 +89,7 @@ func appendInAllWays(t *testing.T, g []*testNode, l *testNode) int64 {
 		t.Fatalf("batch: %v, %v", batch, err)
 	}
 	stream, err := l.ledger().AppendStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for i := range 20 {
 		bodies := [][]byte{[]byte(fmt.Sprint(4 + 2*i)), []byte(fmt.Sprint(5 + 2*i))}
 		testkit.Must(t, stream.Send(&ledgerv1.AppendStreamRequest{Sequence: uint64(100 + 2*i), Bodies: bodies}))
@@ -104,9 +102,7 @@ func appendInAllWays(t *testing.T, g []*testNode, l *testNode) int64 {
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if r.GetSequence() <= sequence || r.GetCommittedIndex() < r.GetIndexes()[len(r.GetIndexes())-1] {
 			t.Errorf("answer %v after %d", r, sequence)
 		}

@@ -10,6 +10,7 @@ import (
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // awaitID waits until all have the same settled id, and returns it.
@@ -144,9 +145,7 @@ func TestBootstrapOfAnEnlistedNode(t *testing.T) {
 	_, err := g[1].admin().Enlist(t.Context(), &ledgerv1.EnlistRequest{
 		Group: "test", Id: "n1", GroupId: 77, GroupIdSettled: true,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	_, err = g[0].tryBootstrapAll(t.Context())
 	wantReason(t, "bootstrap", err, "GROUP_EXISTS")
 	if g[0].status().GetGroupId() != 0 {

@@ -132,9 +132,7 @@ func hurry(group []*testNode) {
 			Group: s.cfg.Group, GroupId: st.GetGroupId(), From: group[1].cfg.SelfID, To: s.cfg.SelfID, Term: st.GetTerm(),
 		},
 	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, err)
 }
 
 func (s *testNode) start() *testNode {
@@ -387,9 +385,7 @@ func (s *testNode) bodies(index int64) []string {
 		r, err := s.ledger().GetRange(s.t.Context(), &ledgerv1.GetRangeRequest{
 			Index: next, MaxEntries: 100, Consistency: ledgerv1.Consistency_CONSISTENCY_LOCAL,
 		})
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		testkit.Must(s.t, err)
 		for _, e := range r.GetEntries() {
 			if !e.GetNoOp() && e.GetIndex() <= index {
 				out = append(out, string(e.GetBody()))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // TestRepeatedAppendsAreStoredOnce: at the same time, later, after a change of leader, after a restart of all and after a power loss; in
@@ -88,21 +89,15 @@ func TestRepeatedAppendsAreStoredOnce(t *testing.T) {
 		t.Errorf("a batch of which the first is stored: %v, %v", b, err)
 	}
 	stream, err := l.ledger().AppendStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for i := range uint64(2) {
 		err := stream.Send(&ledgerv1.AppendStreamRequest{Sequence: 3 + 2*i, Bodies: [][]byte{[]byte("a"), []byte("b")}, ClientId: c.id, AfterIndex: first.GetIndex()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 	var got []int64
 	for len(got) < 4 {
 		r, err := stream.Recv()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		got = append(got, r.GetIndexes()...)
 	}
 	if got[0] != b.GetIndexes()[1] || got[1] != b.GetIndexes()[2] || got[3] != got[2]+1 {
@@ -198,9 +193,7 @@ func TestBadAppends(t *testing.T) {
 		}
 	}
 	stream, err := s.ledger().AppendStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for _, sequence := range []uint64{1, 5} {
 		if err := stream.Send(&ledgerv1.AppendStreamRequest{Sequence: sequence, Bodies: [][]byte{one(1)}}); err != nil {
 			t.Fatal(err)

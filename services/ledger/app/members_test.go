@@ -16,6 +16,7 @@ import (
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -279,9 +280,7 @@ func TestTwoOperatorsAtOnce(t *testing.T) {
 	all, admin := withSteadySpares(t, 2)
 	change(admin, ledger.UpdateMember, all[0]) // all answer by then
 	list, err := admin.Members(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	reasons := make([]string, 2)
 	var operators sync.WaitGroup
 	for i, s := range all[3:] {
@@ -316,9 +315,7 @@ func TestChangeBesideAnOldRelease(t *testing.T) {
 	all, admin := withSteadySpares(t, 1)
 	all[2].end()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", all[2].cfg.Listen)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	server := grpc.NewServer()
 	ledgerv1.RegisterLedgerAdminServiceServer(server, oldRelease{})
 	go func() { _ = server.Serve(ln) }()

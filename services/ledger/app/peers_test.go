@@ -14,6 +14,7 @@ import (
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
@@ -158,9 +159,7 @@ func TestCommitRules(t *testing.T) {
 		r, err := s.pushes().Truncate(t.Context(), &ledgerv1.TruncateRequest{
 			Envelope: envelope(from, term), Seq: 3, Index: index, LogTerm: logTerm, Nonce: nonce,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return strings.TrimPrefix(r.GetAnswer().GetRefused().String(), "REASON_")
 	}
 	compare := func(from string, term, index, logTerm int64) *ledgerv1.PushAnswer {
@@ -262,9 +261,7 @@ func TestRubbishPeers(t *testing.T) {
 	s.mustPush(appendTo("n1", 9, 2, 9, 2, 1), 4, 4, 1)
 	// A stream ends with the error.
 	stream, err := s.pushes().Push(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	bad := appendTo("n1", 9, 4, 9, 1, 1)
 	bad.Entries[entry.HeaderSize] ^= 1
 	for _, r := range []*ledgerv1.PushServiceAppendRequest{appendTo("n1", 9, 2, 9, 2, 1), bad} {
@@ -285,9 +282,7 @@ func TestPushesDoNotSilenceTheNode(t *testing.T) {
 	s.mustVote("n1", 9, granted)
 	s.follow("n1", 9)
 	stream, err := s.pushes().Push(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	refused := make(chan int, 1)
 	go func() {
 		n := 0
@@ -341,9 +336,7 @@ func TestStopWithOpenStreams(t *testing.T) {
 	ended := make(chan error, 10)
 	for range 10 {
 		tail, err := s.ledger().Tail(t.Context(), &ledgerv1.TailRequest{Index: 0})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if _, err := tail.Recv(); err != nil {
 			t.Fatal(err)
 		}
@@ -356,9 +349,7 @@ func TestStopWithOpenStreams(t *testing.T) {
 		}()
 	}
 	stream, err := s.ledger().AppendStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for i := range uint64(500) {
 		if err := stream.Send(&ledgerv1.AppendStreamRequest{Sequence: 1 + i, Bodies: [][]byte{bytes.Repeat([]byte("y"), 1000)}}); err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
@@ -24,9 +25,7 @@ func goClient(t *testing.T, group ...*testNode) *ledger.Client {
 		addrs = append(addrs, s.cfg.Listen)
 	}
 	c, err := ledger.Dial(ledger.Options{Addresses: addrs, Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }

@@ -13,6 +13,7 @@ import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
@@ -65,9 +66,7 @@ func TestAsyncGroupAfterALossOfPower(t *testing.T) {
 		for _, s := range g {
 			s.crash()
 			known, _, err := meta.ReadLog(s.fs, s.cfg.StorePath)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			meta.Distrust(s.fs, s.cfg.StorePath, known) // as if the machine had booted since
 		}
 		for _, s := range g {
@@ -379,9 +378,7 @@ func TestRecoverComparesFolders(t *testing.T) {
 	entries, _, release, err := g[0].app.log.View(0, int(first)+1, 1<<20)
 	entries = slices.Clone(entries)
 	release()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	g[0].end()
 	half.cfg.StorePath = "/half"
 	generation := peer.DecodeGeneration(founder.GetGeneration())
@@ -436,9 +433,7 @@ func TestRecoverBesideADamagedFolder(t *testing.T) {
 	// A leader hands over as it stops, and may still get the first entry of its successor.
 	had := log.Last()
 	file, err := damaged.fs.OpenFile("/folder1/data/00000000000000000000", os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	head := make([]byte, 1024)
 	_, errRead := file.ReadAt(head, 0)
 	_, errWrite := file.WriteAt([]byte("T"), int64(bytes.Index(head, []byte("to be damaged"))))

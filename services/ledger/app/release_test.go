@@ -10,6 +10,7 @@ import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
@@ -52,9 +53,7 @@ func openReleasedFolders(t *testing.T, r release.Release) {
 	entries := release.Stored[ledgerv1.LedgerEntry](t, r, "ledger", "entry")
 	read := func(s *testNode, how ledgerv1.Consistency) []*ledgerv1.LedgerEntry {
 		got, err := s.ledger().GetRange(t.Context(), &ledgerv1.GetRangeRequest{Consistency: how})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return got.GetEntries()[:min(len(entries), len(got.GetEntries()))]
 	}
 	for i, want := range release.Stored[ledgerv1.StatusResponse](t, r, "ledger", "member") {
@@ -133,9 +132,7 @@ func TestReleasedMembersAndPurge(t *testing.T) {
 		for _, s := range g {
 			s.awaitCommit(last)
 			have, err := read(s, first)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			release.Same(t, "entries of "+s.cfg.SelfID, have, entries)
 			_, err = read(s, first-1)
 			wantReason(t, "a read of a purged entry", err, "INDEX_OUT_OF_RANGE")

@@ -72,9 +72,7 @@ func TestRightsMemberWithAnotherKey(t *testing.T) {
 	_, err := other.election().TakeLeadership(t.Context(), &ledgerv1.TakeLeadershipRequest{
 		Envelope: &ledgerv1.Envelope{Group: other.cfg.Group, From: first.cfg.SelfID, To: other.cfg.SelfID, Term: led.GetTerm()},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	first.await("its refused request for a vote", func(s *ledgerv1.StatusResponse) bool {
 		return s.GetRights().GetDenials() > led.GetRights().GetDenials()
 	})
@@ -95,16 +93,12 @@ func TestRightsQuotasAndRevocation(t *testing.T) {
 	defer cancel()
 	c, body := s.as(rightstest.As("app")).ledger(), make([]byte, 600)
 	done, err := c.AppendBatch(ctx, &ledgerv1.AppendBatchRequest{Bodies: [][]byte{body, body, body, body, body}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if _, err := c.Append(ctx, &ledgerv1.AppendRequest{Body: body}); !errors.Is(err, authz.ErrQuota) {
 		t.Errorf("an append in debt for a minute: %v", err)
 	}
 	tail, err := c.Tail(ctx, &ledgerv1.TailRequest{Index: done.GetIndexes()[0]})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if got, err := tail.Recv(); len(got.GetEntries()) != 3 {
 		t.Errorf("%d entries for 2,000 bytes: %v", len(got.GetEntries()), err)
 	}
@@ -130,9 +124,7 @@ func TestRightsLeastGrantsOfTheGoClient(t *testing.T) {
 		c, err := ledger.Dial(ledger.Options{
 			Addresses: []string{s.cfg.Listen}, Credentials: rightstest.As(name), TryTimeout: testkit.Patience,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer c.Close()
 		a := c.Appender(ledger.AppenderOptions{OnRetry: func(err error, _ time.Duration) { t.Errorf("%s tries again after %v", name, err) }})
 		_, byCall := a.Append(ctx, []byte("a"))

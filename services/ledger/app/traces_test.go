@@ -95,18 +95,14 @@ func TestTracesOfAppends(t *testing.T) {
 	dial := func(o ledger.Options) *ledger.Appender {
 		o.Addresses, o.Timeout, o.TryTimeout = []string{group[0].cfg.Listen}, testkit.Patience, testkit.Patience
 		c, err := ledger.Dial(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		return c.Appender(ledger.AppenderOptions{})
 	}
 	exporting, plain := dial(ledger.Options{TracerProvider: provider}), dial(ledger.Options{})
 	want := func(err error, id, outline string) spantest.Spans {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return recorder.Await(t, "trace "+id+outline, func(s spantest.Spans) bool {
 			return s.Of(id).Match(outline) != nil
 		}).Of(id)

@@ -24,6 +24,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
@@ -35,9 +36,7 @@ func onAllInterfaces(address string) string {
 func TestWhenTheAdminAPIIsOn(t *testing.T) {
 	t.Parallel()
 	nodes, err := secured()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	open := func() string { return onAllInterfaces(servicetest.FreeAddr(t)) }
 	withKey := func(mode, setting string) func(*Config) {
 		return func(c *Config) { c.Rights.Mode, c.Rights.KeyFile, c.AdminAPI = mode, nodes.KeyFile(), setting }

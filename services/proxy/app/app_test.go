@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestConfig(t *testing.T) {
@@ -61,9 +62,7 @@ func TestTLSAndPlainTextOnOnePort(t *testing.T) {
 	t.Parallel()
 	cert := servicetest.SelfSigned(t)
 	verifying, err := credentials.NewClientTLSFromFile(cert+".crt", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	own := func(c *Config) { c.TLS.CertFile, c.TLS.KeyFile = cert+".crt", cert+".key" }
 	for want, r := range map[[3]bool]*rig{
 		{true, true, false}: newRig(t, ""),

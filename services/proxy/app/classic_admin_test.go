@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func allowAdmin(c *Config) { c.Classic.AllowAdmin = true }
@@ -84,9 +85,7 @@ func TestRatesCoverBothProtocolsAndAllProxies(t *testing.T) {
 func TestToolsSeeTheMasterOfEachBrokerGroup(t *testing.T) {
 	t.Parallel()
 	second, err := startBroker(t.TempDir(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = second.Close() })
 	ports := []string{servicetest.FreeAddr(t), servicetest.FreeAddr(t)}
 	r := newRig(t, "NORMAL", func(c *Config) {

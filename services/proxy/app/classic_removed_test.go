@@ -6,15 +6,14 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestTheGoClientMayGiveUpARemovedMessage(t *testing.T) {
 	t.Parallel()
 	small, err := cluster.NewLauncher(scratch, t.TempDir()).Start(t.Context(), 1,
 		"mappedFileSizeCommitLog=1MiB", "maxMessageSize=256KiB", "maxLogSize=2MiB", "cleanResourceInterval=100ms")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = small.Close() })
 	r := newRig(t, "", func(c *Config) { c.Storages, c.ConfigSyncs = small.Addrs, small.SyncAddrs })
 	r.must(small.AddTopic(r.ctx(), r.name.GetName(), "NORMAL"))

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -83,9 +84,7 @@ func (r *rig) updateTopic(t *config.Topic, fields ...string) {
 func ownGroup(t *testing.T) func() (*cluster.Cluster, error) {
 	t.Helper()
 	group, err := startBroker(t.TempDir(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = group.Close() })
 	return func() (*cluster.Cluster, error) { return group, nil }
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // A consumer group has started at one broker group, which then fails. At the other broker group it must not start at
@@ -17,9 +18,7 @@ func TestAGroupKeepsItsStartWhileItsFirstBrokerGroupIsDown(t *testing.T) {
 	t.Parallel()
 	start := func() *cluster.Cluster {
 		c, err := startBroker(t.TempDir(), 1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		return c
 	}

@@ -10,6 +10,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // A consumer group that starts at a proxy which does not know a broker group yet gets from that broker group all that
@@ -17,9 +18,7 @@ import (
 func TestAGroupStartsAtOneTimeInAllBrokerGroups(t *testing.T) {
 	t.Parallel()
 	second, err := startBroker(t.TempDir(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = second.Close() })
 	old := newRig(t, "NORMAL")
 	topic := old.name.GetName()

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/client/clienttest/configtest"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/testkit"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
@@ -19,9 +20,7 @@ import (
 func TestNodesOfAnotherGroupAreNotUsed(t *testing.T) {
 	t.Parallel()
 	own, err := startBroker(t.TempDir(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer own.Close()
 	storage, tables := clienttest.Start(t, clienttest.Options{Epoch: 9}), configtest.Start(t, 1)
 	storage.OnStatus(func(s *storagev1.StatusResponse) { s.BrokerName = "broker-b" })

@@ -84,24 +84,18 @@ func TestAnAnswerThatIsLateInTheBuffers(t *testing.T) {
 
 func TestAcceptedConnectionsLimitWhatIsUnsent(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(err)
+	testkit.Must(t, err)
 	defer ln.Close()
 	client, err := new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String())
-	must(err)
+	testkit.Must(t, err)
 	defer client.Close()
 	conn, err := limitUnsent{ln}.Accept()
-	must(err)
+	testkit.Must(t, err)
 	defer conn.Close()
 	raw, err := conn.(*net.TCPConn).SyscallConn()
-	must(err)
-	must(raw.Control(func(fd uintptr) {
+	testkit.Must(t, err)
+	testkit.Must(t, raw.Control(func(fd uintptr) {
 		if got, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT); got != maxUnsent {
 			t.Errorf("the limit is %d, %v", got, err)
 		}

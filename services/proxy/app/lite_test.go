@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 const (
@@ -189,9 +190,7 @@ func TestALiteConsumerOfAnotherGroupDoesNotStart(t *testing.T) {
 func TestLiteSubscriptionsReachAllBrokerGroupsAndAreRepeated(t *testing.T) {
 	t.Parallel()
 	second, err := startBroker(t.TempDir(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = second.Close() })
 	r := newRig(t, "LITE", func(c *Config) {
 		c.Storages = append([]string{"broker-b/" + second.Addrs[0]}, c.Storages...)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
@@ -57,9 +58,7 @@ func startReleased(t *testing.T, from release.Release) *cluster.Cluster {
 		}
 	}
 	broker, err := cluster.NewLauncher(scratch, dir).Start(t.Context(), 2, "maxMessageSize=2KiB")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = broker.Close() })
 	return broker
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	configsyncapp "github.com/tandemlog/tandem/services/configsync/app"
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	storageapp "github.com/tandemlog/tandem/services/storage/app"
@@ -167,9 +168,7 @@ func (r *rig) twin(changes ...func(*Config)) *rig {
 
 func (r *rig) must(err error) {
 	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	testkit.Must(r.t, err)
 }
 
 func (r *rig) ctx() context.Context {

@@ -75,9 +75,7 @@ func TestReadingAndAdministering(t *testing.T) {
 	defer cancel()
 	for _, n := range g {
 		s, err := n.message().GetStream(ctx, &storagev1.GetStreamRequest{Topic: "TopicTest", QueueId: 3, QueueOffset: 10})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		first := make(chan *storagev1.GetStreamResponse, 1)
 		go func() {
 			defer close(first)

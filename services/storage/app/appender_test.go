@@ -34,9 +34,7 @@ func appenderTo(t *testing.T, nodes ...*node) *appenderRig {
 		addresses = append(addresses, n.cfg.Listen)
 	}
 	c, err := client.Dial(t.Context(), client.Options{Addresses: addresses})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	a := groupnode.NewAppender(nil, c)
 	t.Cleanup(func() {
 		a.Close()

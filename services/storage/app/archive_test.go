@@ -10,6 +10,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/restore"
@@ -34,9 +35,7 @@ func (n *node) awaitArchived() *storagev1.StatusResponse {
 func restored(t *testing.T, dir string) *node {
 	t.Helper()
 	b, err := bucket.Open(bucket.Config{URL: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n := alone(t)
 	o := restore.Options{Source: restore.Source{Bucket: b}, FS: n.fs, Folder: n.cfg.StorePathRootDir}
 	if _, err := restore.Run(t.Context(), o); err != nil {
@@ -169,9 +168,7 @@ func TestARestoredGroupNeedsItsParentAndPinsIt(t *testing.T) {
 	b, _ := bucket.Open(bucket.Config{URL: dir})
 	summaries := func() []restore.Summary {
 		all, err := restore.List(t.Context(), restore.Source{Bucket: b})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return all
 	}
 	if all := summaries(); len(all) != 1 || len(all[0].Pins) > 0 {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
 )
 
@@ -37,9 +38,7 @@ func (n *node) readAt(offset int64) storagev1.GetStatus {
 	n.t.Helper()
 	resp, err := n.message().GetMany(n.t.Context(),
 		&storagev1.GetManyRequest{Reads: []*storagev1.GetRequest{{Topic: laterTopic, QueueOffset: offset}}})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	return resp.GetResults()[0].GetStatus()
 }
 
@@ -71,9 +70,7 @@ func (n *node) giveUpPast(validateOnly bool) int64 {
 	n.t.Helper()
 	resp, err := n.admin().GiveUpArchivedPast(n.t.Context(),
 		&storagev1.GiveUpArchivedPastRequest{ValidateOnly: validateOnly})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	return resp.GetLogBytes()
 }
 
@@ -95,9 +92,7 @@ func copyObjects(t *testing.T, from, to string) {
 		target := filepath.Join(to, key)
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(target), 0o700), os.Link(filepath.Join(from, key), target))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 }
 
 // deleteLog takes the objects of a log out of an archive, all at once.

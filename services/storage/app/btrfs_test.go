@@ -55,13 +55,9 @@ func (d *btrfs) spoil(data []byte) {
 	d.t.Helper()
 	d.run("umount", d.dir)
 	all, err := os.ReadFile(d.image)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	testkit.Must(d.t, err)
 	f, err := os.OpenFile(d.image, os.O_WRONLY, 0)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	testkit.Must(d.t, err)
 	copies := 0 // each flush of a page has written another one, and only the last counts
 	for rest := all; err == nil; copies++ {
 		i := bytes.Index(rest, data)
@@ -82,9 +78,7 @@ func (d *btrfs) fill() (free func()) {
 	d.t.Helper()
 	name := filepath.Join(d.dir, "filler")
 	f, err := os.Create(name)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	testkit.Must(d.t, err)
 	for piece := noise(1 << 20); err == nil; {
 		if _, err = f.Write(piece); err != nil && len(piece) > 4096 {
 			piece, err = piece[:len(piece)/2], nil
@@ -167,9 +161,7 @@ func (n *node) spoil(d *btrfs, r *storagev1.PutResult) {
 	n.t.Helper()
 	size := int64(n.cfg.MappedFileSizeCommitLog)
 	b, err := os.ReadFile(filepath.Join(n.cfg.StorePathRootDir, "commitlog", mappedfile.Name(r.GetOffset()-r.GetOffset()%size)))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	at := r.GetOffset() % size
 	d.spoil(b[at+20 : at+300])
 }

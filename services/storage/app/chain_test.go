@@ -220,9 +220,7 @@ func spoil(t *testing.T, root string, at int64) []byte {
 	const fileSize = 256 << 10
 	name := filepath.Join(root, "commitlog", fmt.Sprintf("%020d", at-at%fileSize))
 	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	b[at%fileSize] ^= 0x55
 	testkit.Must(t, os.WriteFile(name, b, 0o600))
 	return joined(files(t, root, "commitlog"), "commitlog")

@@ -198,9 +198,7 @@ func (l *load) judge() {
 	final, once := map[int64]string{}, map[string]int64{}
 	for next := int64(0); ; {
 		r, err := master.message().Get(t.Context(), &storagev1.GetRequest{Topic: changeTopic, QueueOffset: next, MaxMessages: 1024})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, m := range r.GetMessages() {
 			body := string(m.GetMessage().GetBody())
 			if at, twice := once[body]; twice {
@@ -264,9 +262,7 @@ func (n *node) promote(force bool) (*storagev1.PromoteResponse, error) {
 func (n *node) kept() []*storagev1.Rollback {
 	n.t.Helper()
 	r, err := n.admin().ListRollbacks(n.t.Context(), &storagev1.ListRollbacksRequest{})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	return r.GetRollbacks()
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
@@ -112,7 +113,5 @@ func (n *node) forgetFileSize() {
 	if err == nil {
 		err = durable.WriteChecked(n.fs, name, data)
 	}
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 }

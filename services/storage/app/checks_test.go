@@ -10,6 +10,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func quickChecks(most int) func(*Config) {
@@ -27,9 +28,7 @@ type relay struct {
 
 func (n *node) relay(t *testing.T) relay {
 	stream, err := storagev1.NewDeliveryServiceClient(n.conn).RelayChecks(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return relay{stream, t}
 }
 
@@ -72,9 +71,7 @@ func TestProducersThatMayHaveNoCheckerUseUpNoCheck(t *testing.T) {
 	asked := func(checks int) (ids string) {
 		for range checks {
 			resp, err := r.Recv()
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			ids += resp.GetProducerId()
 			r.report(true)
 		}
@@ -141,9 +138,7 @@ func TestTheSenderIsAskedAndThenTheOthersInTurn(t *testing.T) {
 	t.Parallel()
 	n := alone(t, quickChecks(100)).start().awaitWritable()
 	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer c.Close()
 	asked := make(chan question, 1000)
 	for _, name := range []string{"a", "b", "c"} {
@@ -151,9 +146,7 @@ func TestTheSenderIsAskedAndThenTheOthersInTurn(t *testing.T) {
 	}
 	half, err := checkedProducer(t.Context(), c, "sender", asked).PutHalf(t.Context(), "shop",
 		&client.Message{Topic: laterTopic, QueueId: new(int32(0)), Body: []byte("x")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	// The checks reach their producers side by side, so each one reports its number.
 	names := make([]string, 5)
 	for slices.Contains(names, "") {

@@ -5,6 +5,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 )
 
@@ -30,13 +31,9 @@ func TestAConfigSyncNodeWhoseTableIsNotUsed(t *testing.T) {
 	t.Parallel()
 	watched := func(n *node, by string) *storagev1.ConfigSyncStatus {
 		stream, err := n.admin().WatchStatus(t.Context(), &storagev1.WatchStatusRequest{ConfigSyncAddress: by})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		resp, err := stream.Recv()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return resp.GetStatus().GetConfigSync()
 	}
 	n := alone(t).start()

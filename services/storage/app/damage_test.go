@@ -48,9 +48,7 @@ func (n *node) putSome(count int) []*storagev1.PutResult {
 func flip(t testing.TB, fsys vfs.FS, name string, pos int64) {
 	t.Helper()
 	f, err := fsys.OpenFile(name, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var b [1]byte
 	if _, err := f.ReadAt(b[:], pos); err != nil {
 		t.Fatal(err)
@@ -118,9 +116,7 @@ func (n *node) check(args ...string) (string, error) {
 func (n *node) scrub(req *storagev1.ScrubRequest) ([]*storagev1.Damage, *storagev1.ScrubSummary, error) {
 	n.t.Helper()
 	stream, err := n.admin().Scrub(n.t.Context(), req, grpc.WaitForReady(true))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	var damages []*storagev1.Damage
 	var sum *storagev1.ScrubSummary
 	for {
@@ -155,9 +151,7 @@ func (n *node) clean() {
 func (n *node) repair(req *storagev1.RepairRequest) (ranges []*storagev1.RepairedRange, sum *storagev1.RepairSummary, err error) {
 	n.t.Helper()
 	stream, err := n.admin().Repair(n.t.Context(), req, grpc.WaitForReady(true))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	for {
 		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -285,9 +279,7 @@ func (n *node) repairsAll(well *node, r rot) {
 func must1(t testing.TB) func(d []*storagev1.Damage, _ *storagev1.ScrubSummary, err error) []*storagev1.Damage {
 	return func(d []*storagev1.Damage, _ *storagev1.ScrubSummary, err error) []*storagev1.Damage {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return d
 	}
 }
@@ -409,9 +401,7 @@ func TestAScrubCanBeEndedAndIsAlone(t *testing.T) {
 	n := alone(t).start().awaitWritable()
 	n.putSome(300)
 	stream, err := n.admin().Scrub(t.Context(), &storagev1.ScrubRequest{BytesPerSecond: 100 << 10})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if first, err := stream.Recv(); err != nil || first.GetProgress() == nil {
 		t.Fatalf("the first answer: %v, %v", first, err)
 	}
@@ -460,9 +450,7 @@ func TestCheckOfContradictions(t *testing.T) {
 		"last record": {func(n *node) { n.flipLog(last.GetOffset() + 150) }, fmt.Sprintf("DAMAGE  record  %d..", last.GetOffset())},
 		"unit behind the log": {func(n *node) {
 			f, err := os.OpenFile(filepath.Join(n.cfg.StorePathRootDir, "consumequeue/TopicTest/1", mappedfile.Name(0)), os.O_RDWR, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			u := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, 1<<40), 100)
 			_, err = f.WriteAt(append(u, make([]byte, 8)...), 75*20)
 			testkit.Must(t, errors.Join(err, f.Close()))

@@ -238,9 +238,7 @@ func TestABatchStoresWhatIsMissing(t *testing.T) {
 			})
 		}
 		resp, err := n.message().PutBatch(t.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		stored := n.queued(laterTopic)
 		for _, r := range resp.GetResults() {
 			if m := stored[r.GetQueueOffset()]; r.GetStatus() != client.StatusOK || m.GetOffset() != r.GetOffset() ||
@@ -390,9 +388,7 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 	n := alone(t).start().awaitWritable()
 	link := testkit.NewProxy(t, n.cfg.Listen)
 	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{link.Addr()}, Timeout: testkit.Patience})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer c.Close()
 	p, want := c.Producer(client.ProducerOptions{Resend: true}), []string{}
 	message := func(body string) *client.Message {
@@ -440,9 +436,7 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n.wantBodies(appendedTopic, want...)
 	n.awaitMetric(float64(len(puts)), "storage_dedup_dropped_total")
 }

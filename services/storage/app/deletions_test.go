@@ -7,6 +7,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
@@ -31,9 +32,7 @@ func TestOnlyDeletedTopicsLoseTheirFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	queues, err := queue.Open(fsys, "/s", queue.Options{FileSize: 100, Deleted: d.deleted})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for topic := range answers {
 		err = errors.Join(err, queues.Append([]byte(topic), 0, 0, queue.Unit{Size: 100}))
 	}

@@ -57,9 +57,7 @@ func (n *node) queued(topic string) (all []*storagev1.StoredMessage) {
 	n.awaitEnd(n.end64())
 	for req := (&storagev1.GetRequest{Topic: topic, MaxMessages: 1024}); ; {
 		r, err := n.message().Get(n.t.Context(), req)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		testkit.Must(n.t, err)
 		all, req.QueueOffset = append(all, r.GetMessages()...), r.GetNextQueueOffset()
 		if req.GetQueueOffset() >= r.GetMaxQueueOffset() {
 			return all
@@ -197,9 +195,7 @@ func TestAnUndeliverableMessageHoldsUpNoOther(t *testing.T) {
 	n.put([]byte("sound"), later("DELAY=2"))
 	n.halt()
 	log, err := os.OpenFile(filepath.Join(n.cfg.StorePathRootDir, "commitlog", strings.Repeat("0", 20)), os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer log.Close()
 	const bodyAt = 88
 	if _, err := log.WriteAt([]byte("R"), rotten.GetOffset()+bodyAt); err != nil {
@@ -333,9 +329,7 @@ func TestAKillInTheMiddleOfADeliveryRepeatsNothing(t *testing.T) {
 	t.Parallel()
 	n := alone(t, asOnDisk, func(c *Config) { c.MappedFileSizeCommitLog = 4 << 20 }).spawn().awaitWritable()
 	stream, err := n.message().PutStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var want []string
 	for range scaled(10, 100) {
 		req := &storagev1.PutStreamRequest{Sequence: uint64(len(want) + 1)}
@@ -349,9 +343,7 @@ func TestAKillInTheMiddleOfADeliveryRepeatsNothing(t *testing.T) {
 		for r := (&storagev1.PutStreamResponse{}); err == nil && r.GetSequence() < uint64(len(want)); {
 			r, err = stream.Recv()
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 	testkit.Eventually(t, "a delivery", func() bool {
 		r, _ := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: laterTopic})

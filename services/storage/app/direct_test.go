@@ -24,9 +24,7 @@ func TestPutOnAHungDisk(t *testing.T) {
 			n.inBroker = direct
 			n.start().awaitWritable()
 			c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			defer c.Close()
 			put := func(ctx context.Context, body string) error {
 				m := &client.Message{Topic: "hung", QueueId: new(int32(0)), Body: []byte(body)}

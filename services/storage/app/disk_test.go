@@ -180,9 +180,7 @@ func TestTheLargestMessage(t *testing.T) {
 	t.Parallel()
 	n := alone(t, large).start().awaitWritable()
 	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer c.Close()
 	queue := int32(0)
 	body := noise(int(n.cfg.MaxMessageSize))

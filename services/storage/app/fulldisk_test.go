@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -16,9 +17,7 @@ func (n *node) fillUp() (free func()) {
 	n.t.Helper()
 	name := filepath.Join(filepath.Dir(n.cfg.StorePathRootDir), "another writer")
 	f, err := os.Create(name)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	for _, piece := range [][]byte{make([]byte, 1<<20), make([]byte, 1)} {
 		for err = nil; err == nil; {
 			_, err = f.Write(piece)

@@ -45,21 +45,15 @@ func readCapture(t testing.TB) *capture {
 	t.Helper()
 	c := &capture{golden: testkit.Golden(t, "rocketmq-4.9.7")}
 	down, err := os.ReadFile(filepath.Join(c.golden, "wire", "tap-0.down"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for r := bytes.NewReader(down); r.Len() > 0; {
 		f, err := testkit.ReadFrame(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		c.frames = append(c.frames, f)
 		c.end = f.Offset + int64(len(f.Body))
 	}
 	up, err := os.ReadFile(filepath.Join(c.golden, "wire", "tap-0.up"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for ; len(up) >= 8; up = up[8:] {
 		c.up = append(c.up, int64(binary.BigEndian.Uint64(up)))
 	}

@@ -85,9 +85,7 @@ const goneTopic = "TopicGone"
 func putting(t *testing.T, g []*node) *putter {
 	t.Helper()
 	c, err := client.Dial(t.Context(), client.Options{Addresses: g[0].cfg.HA.Peers})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	l := &putter{t: t, ok: map[string]int64{}}
 	var mu sync.Mutex

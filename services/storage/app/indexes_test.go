@@ -10,6 +10,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func smallIndex(c *Config) { c.MaxHashSlotNum, c.MaxIndexNum = 50, 100 }
@@ -33,9 +34,7 @@ func (n *node) finds(key string, want ...*storagev1.PutResult) {
 			tries++
 			continue
 		}
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		testkit.Must(n.t, err)
 		for _, m := range resp.GetMessages() {
 			got = slices.Insert(got, 0, m.GetOffset())
 		}

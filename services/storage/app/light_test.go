@@ -89,9 +89,7 @@ func TestPutsToLightQueues(t *testing.T) {
 	for _, count := range []int{3, 2} {
 		batch := &storagev1.PutBatchRequest{Messages: slices.Repeat([]*storagev1.Message{one.GetMessage()}, count)}
 		resp, err := m.message().PutBatch(t.Context(), batch)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if last := resp.GetResults()[count-1]; last.GetOffset()+int64(last.GetSize()) != m.end64() {
 			t.Errorf("the last result of a batch is %v", last)
 		}

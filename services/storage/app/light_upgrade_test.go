@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
@@ -15,9 +16,7 @@ import (
 func forgetLight(t *testing.T, root string, owed int64) {
 	t.Helper()
 	u, err := summary.Load(vfs.OS(), root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	old := summary.Summary{
 		FileSize: u.FileSize, Dispatched: u.Dispatched, FirstUnbuilt: owed, Queues: []summary.Extent{{Topic: "T", Max: 3}},
 	}
@@ -49,9 +48,7 @@ func TestLightQueuesAreBuiltOnceAfterAnUpdate(t *testing.T) {
 			n.start().awaitWritable().hasLight("%LMQ%a", 3)
 			n.halt()
 			s, err := queue.Open(vfs.OS(), root, queue.Options{Clean: true})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			from, err := s.Resume(0, end)
 			if err = errors.Join(err, s.Close()); err != nil || from != end || s.FirstUnbuilt() != 0 {
 				t.Errorf("the next start reads from %d of %d, owed %d, %v", from, end, s.FirstUnbuilt(), err)

@@ -19,9 +19,7 @@ func (n *node) loseTail(offset int64) {
 	n.t.Helper()
 	const fileSize = 256 << 10
 	names, err := filepath.Glob(filepath.Join(n.cfg.StorePathRootDir, "commitlog", "*"))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	for _, name := range names {
 		var start int64
 		if _, err := fmt.Sscanf(filepath.Base(name), "%d", &start); err != nil {
@@ -29,9 +27,7 @@ func (n *node) loseTail(offset int64) {
 		}
 		keep := min(max(offset-start, 0), fileSize)
 		b, err := os.ReadFile(name)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		testkit.Must(n.t, err)
 		clear(b[keep:])
 		testkit.Must(n.t, os.WriteFile(name, b, 0o600))
 	}

@@ -10,6 +10,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // wiretap keeps all that an upstream sends to its slaves.
@@ -35,9 +36,7 @@ func (c *wiretap) find(text []byte) (found bool, of int) {
 func tap(t *testing.T, n *node) *wiretap {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	seen, target := new(wiretap), n.cfg.HAListen
 	n.cfg.HAAdvertise = ln.Addr().String()
 	t.Cleanup(func() { ln.Close() })

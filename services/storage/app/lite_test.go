@@ -10,6 +10,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -30,9 +31,7 @@ func (n *node) listed(req *storagev1.ListQueuesRequest) (all []*storagev1.Queue)
 	n.awaitEnd(n.end64())
 	for {
 		resp, err := n.message().ListQueues(n.t.Context(), req)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		testkit.Must(n.t, err)
 		if all, req.PageToken = append(all, resp.GetQueues()...), resp.GetNextPageToken(); req.GetPageToken() == "" {
 			return all
 		}
@@ -139,9 +138,7 @@ func TestNoMessageIsLostToAnExpiry(t *testing.T) {
 		racing.Go(func() { n.putLite("a", 1) })
 		count, err := n.expire(expiries, judged)
 		racing.Wait()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		want := int(judged.GetMaxQueueOffset()) + 1
 		if count > expiries {
 			want, expiries = 1, count

@@ -7,20 +7,17 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // debug asks the node's debug listener.
 func (n *node) debug(path string) (int, string) {
 	n.t.Helper()
 	resp, err := http.Get("http://" + n.app.env.DebugAddr().String() + path)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	return resp.StatusCode, string(body)
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // TestAnOutsiderConfirmsNothing: a slave that is not among ha.peers has what the master has, but no node asks it when the next master
@@ -14,9 +15,7 @@ func TestAnOutsiderConfirmsNothing(t *testing.T) {
 	g := group(t, syncMaster, 1)
 	member := g[1]
 	_, port, err := net.SplitHostPort(member.cfg.Listen)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	member.cfg.Advertise = net.JoinHostPort("localhost", port)
 	member.cfg.HA.Peers = []string{g[0].cfg.Listen, member.cfg.Advertise}
 	master := g[0].start()

@@ -89,9 +89,7 @@ func TestOneMasterInAGroup(t *testing.T) {
 				}
 			}
 			c, err := client.Dial(t.Context(), client.Options{Addresses: []string{others[0].cfg.Listen, others[1].cfg.Listen}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			defer c.Close()
 			for i := range 20 {
 				r, err := c.Producer(client.ProducerOptions{}).Put(t.Context(), &client.Message{Topic: "TopicTest", Body: fmt.Appendf(nil, "%d", i)})

@@ -36,9 +36,7 @@ func (n *node) popRecord(tag string, offset int, until time.Time, timed bool) {
 	if err == nil {
 		_, err = w.Append(n.t.Context(), d)
 	}
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 }
 
 // afterPop starts a node with these messages, whose broker has dealt with its revive queue up to the offset last.

@@ -12,6 +12,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
@@ -36,17 +37,13 @@ func (n *node) losePower() {
 	if err == nil {
 		err = durable.WriteChecked(disk, name, data)
 	}
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	f, err := disk.OpenFile(filepath.Join(root, "abort"), os.O_RDWR|os.O_TRUNC, 0)
 	if err == nil {
 		_, err = f.WriteAt([]byte("before the power loss\n"), 0)
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	n.start()
 }
 

@@ -9,6 +9,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -140,9 +141,7 @@ func TestAWrongOffsetIsNoDamage(t *testing.T) {
 	n := alone(t, func(c *Config) { c.MappedFileSizeCommitLog = 8 << 20 }).start().awaitWritable()
 	first := n.put([]byte("inner"))
 	log, err := os.ReadFile(filepath.Join(n.cfg.StorePathRootDir, "commitlog", mappedfile.Name(0)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	outer := n.put(log[:first.GetSize()+50]) // Its body has a record and zeros.
 	n.awaitEnd(n.end64())
 	for offset := outer.GetOffset() + 1; offset < outer.GetOffset()+int64(outer.GetSize())+2; offset++ {

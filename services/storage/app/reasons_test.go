@@ -124,9 +124,7 @@ func shownSources(t *testing.T, fset *token.FileSet) []*ast.File {
 			files = append(files, f)
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 	return files
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 )
 
@@ -57,18 +58,14 @@ func openReleasedFolders(t *testing.T, r release.Release) {
 		t.Fatalf("kept: %v", kept)
 	}
 	stream, err := old.admin().ReadRollback(t.Context(), &storagev1.ReadRollbackRequest{Name: kept[0].GetName()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var messages []*storagev1.StoredMessage
 	for {
 		r, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		messages = append(messages, r.GetMessages()...)
 	}
 	release.Same(t, "kept messages", messages, release.Stored[storagev1.StoredMessage](t, r, "storage", "kept"))
@@ -125,9 +122,7 @@ func TestReleasedKeyIndex(t *testing.T) {
 			var found []*storagev1.GetByKeyResponse
 			for _, search := range release.Stored[storagev1.GetByKeyRequest](t, r, "storage", "search") {
 				resp, err := n.message().GetByKey(t.Context(), search)
-				if err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, err)
 				found = append(found, resp)
 			}
 			release.Same(t, "searches", found, release.Stored[storagev1.GetByKeyResponse](t, r, "storage", "found"))
@@ -139,9 +134,7 @@ func TestReleasedKeyIndex(t *testing.T) {
 func (n *node) everyMessage() (all []*storagev1.StoredMessage) {
 	n.t.Helper()
 	queues, err := n.message().ListQueues(n.t.Context(), &storagev1.ListQueuesRequest{})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	for _, q := range queues.GetQueues() {
 		r, err := n.message().Get(n.t.Context(), &storagev1.GetRequest{
 			Topic: q.GetTopic(), QueueId: q.GetQueueId(), QueueOffset: q.GetMinQueueOffset(), MaxMessages: 1000,

@@ -117,9 +117,7 @@ func TestTornAndRotten(t *testing.T) {
 		n.log = &servicetest.Record{}
 		name := filepath.Join(n.cfg.StorePathRootDir, "commitlog", fmt.Sprintf("%020d", 0))
 		f, err := os.OpenFile(name, os.O_RDWR, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if _, err := f.WriteAt(b, at); err != nil {
 			t.Fatal(err)
 		}
@@ -183,13 +181,9 @@ func TestAStopUnderLoad(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 10 {
 		watch, err := master.admin().WatchStatus(ctx, &storagev1.WatchStatusRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		tail, err := g[1+i%2].message().GetStream(ctx, &storagev1.GetStreamRequest{Topic: "TopicTest", QueueId: int32(i % 8)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		wg.Go(func() { drain(watch.Recv) })
 		wg.Go(func() { drain(tail.Recv) })
 	}
@@ -302,9 +296,7 @@ func TestConfirmedMessagesSurviveKills(t *testing.T) {
 	}
 	g[0].awaitWritable().awaitSlaves(2)
 	c, err := client.Dial(t.Context(), client.Options{Addresses: g[0].cfg.HA.Peers})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	confirmed := map[string]int64{}
@@ -352,16 +344,12 @@ func TestConfirmedMessagesSurviveKills(t *testing.T) {
 func (n *node) bodies(topic string) map[string][]int64 {
 	n.t.Helper()
 	queues, err := n.message().ListQueues(n.t.Context(), &storagev1.ListQueuesRequest{Topic: topic})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	seen := map[string][]int64{}
 	for _, q := range queues.GetQueues() {
 		for at := q.GetMinQueueOffset(); at < q.GetMaxQueueOffset(); {
 			r, err := n.message().Get(n.t.Context(), &storagev1.GetRequest{Topic: topic, QueueId: q.GetQueueId(), QueueOffset: at, MaxMessages: 1000, MaxBytes: 1 << 20})
-			if err != nil {
-				n.t.Fatal(err)
-			}
+			testkit.Must(n.t, err)
 			if len(r.GetMessages()) == 0 || r.GetNextQueueOffset() <= at {
 				n.t.Fatalf("queue %d does not go on at %d of %d: %v", q.GetQueueId(), at, q.GetMaxQueueOffset(), r)
 			}

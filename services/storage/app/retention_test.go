@@ -198,9 +198,7 @@ func tailOne(t *testing.T, nodes ...*node) (at int64, skips []int64) {
 		o.Addresses = append(o.Addresses, n.cfg.Listen)
 	}
 	c, err := client.Dial(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer func() { _ = c.Close() }()
 	enough := errors.New("enough")
 	tail := client.TailOptions{Topic: "Large", OnSkip: func(from, to int64) { skips = append(skips, from, to) }}
@@ -281,9 +279,7 @@ func TestAScrubAndAGetThatRetentionOvertakes(t *testing.T) {
 	n.putLarge(20)
 	n.awaitEnd(n.end64())
 	repairer, err := n.app.newRepairer()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	first := 3 * n.app.log.FileSize()
 	out, err := repairer.Scrub(t.Context(), check.ScrubOptions{
 		OnFinding: func(f check.Finding) error { return errors.New(f.Detail) },
@@ -310,9 +306,7 @@ func TestTheKeyIndexFollowsRetention(t *testing.T) {
 	n.halt()
 	count := func() int {
 		files, err := os.ReadDir(filepath.Join(n.cfg.StorePathRootDir, "index"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return len(files)
 	}
 	before := count()

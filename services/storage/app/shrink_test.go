@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
@@ -14,9 +15,7 @@ func (n *node) filled(topic string) string {
 	n.t.Helper()
 	n.awaitEnd(n.end64())
 	r, err := n.message().ListQueues(n.t.Context(), &storagev1.ListQueuesRequest{Topic: topic})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	ends := map[int32]int64{}
 	for _, q := range r.GetQueues() {
 		ends[q.GetQueueId()] = q.GetMaxQueueOffset()

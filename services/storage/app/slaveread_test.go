@@ -26,9 +26,7 @@ func TestReadingFromASlave(t *testing.T) {
 	}
 	get := func(n *node, at int64) *storagev1.GetResponse {
 		r, err := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: "TopicTest", QueueOffset: at})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return r
 	}
 	awaitHints := func(count int, first *node) {
@@ -48,9 +46,7 @@ func TestReadingFromASlave(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
 	c, err := client.Dial(ctx, client.Options{Addresses: g[0].cfg.HA.Peers})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer c.Close()
 	tail := func(next, end int64) {
 		o := client.TailOptions{Topic: "TopicTest", From: next}
@@ -74,9 +70,7 @@ func TestReadingFromASlave(t *testing.T) {
 		t.Errorf("ahead of the slave: %v", r)
 	}
 	stream, err := g[2].message().GetStream(ctx, &storagev1.GetStreamRequest{Topic: "TopicTest", QueueOffset: 105})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	g[1].start()
 	g[0].start().awaitWritable().awaitSlaves(2)
 	put(6)

@@ -37,9 +37,7 @@ func (n *node) startBehindProxy() (running *servicetest.Running, stopping <-chan
 		actors, err := n.app.build()
 		return append(actors, proxy), err
 	})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	n.dial()
 	n.t.Cleanup(n.hangUp)
 	return running, begun
@@ -95,9 +93,7 @@ func TestAnUnfinishedCallDoesNotMakeAStopExceedItsTime(t *testing.T) {
 	// The request of this call never arrives, as if its client were frozen.
 	_, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true},
 		storagev1.StorageAdminService_Status_FullMethodName)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n.status() // The server has read the first call when it answers this one.
 	n.dial()   // The stop hangs up only the new connection.
 	n.halt()

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // secure makes the node use the pair both as server and as client, and trust it.
@@ -26,22 +27,16 @@ func (n *node) secure(t *testing.T, pair string) *node {
 func (n *node) encrypt(t *testing.T, pair string) {
 	t.Helper()
 	cert, err := tls.LoadX509KeyPair(pair+".crt", pair+".key")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	ca, err := os.ReadFile(pair + ".crt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca)
 	n.hangUp()
 	n.conn, err = grpc.NewClient(n.cfg.Listen, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
 		Certificates: []tls.Certificate{cert}, RootCAs: pool, MinVersion: tls.VersionTLS13,
 	})))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 }
 
 // TestMutualTLS: a pair talks with it; a client without the right certificate gets an error that says so, and no data.

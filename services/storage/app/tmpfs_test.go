@@ -29,9 +29,7 @@ func (n *node) onTmpfs(size, filler int) (free func()) {
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES) {
 		n.t.Skipf("a small disk needs the right to mount a tmpfs: %v", err)
 	}
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	n.t.Cleanup(func() {
 		n.end()
 		if err := unix.Unmount(dir, 0); err != nil {

@@ -30,19 +30,13 @@ func noise(n int) []byte {
 func (n *node) metric(name string, labels ...string) (sum float64, ok bool) {
 	n.t.Helper()
 	req, err := http.NewRequestWithContext(n.t.Context(), http.MethodGet, "http://"+n.process.DebugAddr().String()+"/metrics", http.NoBody)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := c.Do(req)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	for line := range strings.Lines(string(text)) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if have, _, _ := strings.Cut(series, "{"); have != name || slices.ContainsFunc(labels, func(l string) bool { return !strings.Contains(series, l) }) {

@@ -26,9 +26,7 @@ func configsyncAt(t *testing.T, f *topicstest.Fake, addr string) (stop func()) {
 	t.Helper()
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return f.Start(t, ln)
 }
 
@@ -147,9 +145,7 @@ func TestNewTopicsOfAStream(t *testing.T) {
 		}
 	})
 	stream, err := n.message().PutStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for i := range 2 * count {
 		m := &storagev1.Message{Topic: fmt.Sprint("new-", i%count), QueueId: new(int32), Body: []byte("x")}
 		testkit.Must(t, stream.Send(&storagev1.PutStreamRequest{Sequence: uint64(i + 1), Messages: []*storagev1.Message{m}}))
@@ -174,16 +170,12 @@ func TestNewTopicsOfAStream(t *testing.T) {
 func wantStatuses(t *testing.T, n *node, ms []*storagev1.Message, want ...storagev1.PutStatus) {
 	t.Helper()
 	stream, err := n.message().PutStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testkit.Must(t, errors.Join(stream.Send(&storagev1.PutStreamRequest{Sequence: 1, Messages: ms}), stream.CloseSend()))
 	var got []*storagev1.PutResult
 	for len(got) < len(want) {
 		resp, err := stream.Recv()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		got = append(got, resp.GetResults()...)
 	}
 	for i, r := range got {

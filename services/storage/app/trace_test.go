@@ -35,15 +35,11 @@ func tracedPut(n *node, spans *spantest.Recorder, properties map[string]string) 
 		ctx, o.TracerProvider = n.t.Context(), spans.Provider("client")
 	}
 	c, err := client.Dial(ctx, o)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	defer c.Close()
 	m := &client.Message{Topic: "TopicTrace", Body: []byte("a private body"), Properties: properties}
 	result, err := c.Producer(client.ProducerOptions{}).Put(ctx, m)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	return result
 }
 

@@ -12,6 +12,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
@@ -46,14 +47,10 @@ func (n *node) checks(group string) func() *storagev1.CheckTransactionsResponse 
 	n.t.Helper()
 	stream, err := storagev1.NewDeliveryServiceClient(n.conn).CheckTransactions(n.t.Context(),
 		&storagev1.CheckTransactionsRequest{ProducerGroup: group})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	next := func() *storagev1.CheckTransactionsResponse {
 		c, err := stream.Recv()
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		testkit.Must(n.t, err)
 		return c
 	}
 	next()

@@ -21,9 +21,7 @@ func TestWatchQueues(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
 	stream, err := n.message().WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if resp, err := stream.Recv(); err != nil || len(resp.GetQueues()) > 0 || resp.GetMore() {
 		t.Fatalf("of an empty store: %v, %v", resp, err)
 	}
@@ -60,9 +58,7 @@ func TestWatchQueuesShowsRetention(t *testing.T) {
 			return q.GetTopic() == "Quiet" && q.GetMinQueueOffset() == 1
 		})
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 }
 
 func TestGetMany(t *testing.T) {

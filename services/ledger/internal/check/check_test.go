@@ -22,9 +22,7 @@ func made(t *testing.T, closed bool) *memfs.FS {
 	t.Helper()
 	fsys := memfs.New()
 	l, _, err := entrylog.Open(fsys, root, entrylog.Options{DataFileSize: 4 << 10, IndexFileSize: 4 << 10})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	err = errors.Join(l.Bootstrap(), l.SaveHard(raft.HardState{Term: 3, Vote: "n1", Voter: true}))
 	for i := range raft.Index(50) {
 		p := entry.New(0, make([]byte, 100))
@@ -52,9 +50,7 @@ func run(t *testing.T, fsys vfs.FS) (check.Report, string) {
 		text.WriteString(f.Kind + ": " + f.Detail + "\n")
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return r, text.String()
 }
 
@@ -80,20 +76,14 @@ func TestSoundFolders(t *testing.T) {
 func TestDLedgerWentOn(t *testing.T) {
 	fsys := made(t, true)
 	before, err := read(fsys, "tandem/hard")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	l, _, err := entrylog.Open(fsys, root, entrylog.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	p := entry.New(0, make([]byte, 100))
 	err = errors.Join(l.SaveHard(raft.HardState{Term: 5, Vote: "n2", Voter: true}), // in currterm too, as DLedger does
 		l.Append([]raft.Entry{{Index: 50, Term: 5, Size: len(p), Payload: p}}), l.Sync(), l.Checkpoint(50), l.Close(),
 		write(fsys, "tandem/hard", before))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	r, text := run(t, fsys)
 	if r.Damages != 0 || r.Notes != 1 || r.Last != 50 || r.Term != 5 || r.Vote != "n2" || !strings.Contains(text, "DLedger has used the folder") {
 		t.Errorf("%+v\n%s", r, text)
@@ -157,9 +147,7 @@ func remove(t *testing.T, fsys vfs.FS, names ...string) {
 func TestAFolderInUse(t *testing.T) {
 	fsys := made(t, true)
 	l, _, err := entrylog.Open(fsys, root, entrylog.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer l.Close()
 	if _, err := check.Folder(t.Context(), fsys, root, nil); !errors.Is(err, vfs.ErrLocked) {
 		t.Error(err)

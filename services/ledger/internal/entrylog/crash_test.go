@@ -254,9 +254,7 @@ func TestCrashWhileRecovering(t *testing.T) {
 		})
 		_, _, err := entrylog.Open(fsys, root, options())
 		fsys.SetHook(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, a := range again {
 			a.verify(t)
 		}

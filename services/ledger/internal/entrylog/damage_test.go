@@ -25,9 +25,7 @@ import (
 func patch(t testing.TB, fsys vfs.FS, name string, off int64, b []byte) {
 	t.Helper()
 	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if _, err := f.WriteAt(b, off); err != nil {
 		t.Fatal(err)
 	}
@@ -42,13 +40,9 @@ func places(t testing.TB, l *entrylog.Log) []entry.Header {
 	var all []entry.Header
 	for i := l.First(); i <= l.Last(); i++ {
 		b, _, release, err := l.View(i, 1, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		h, err := entry.Read(b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		release()
 		all = append(all, h)
 	}
@@ -258,9 +252,7 @@ func javaStore(t *testing.T, harm func(root string)) (*entrylog.Log, *entrylog.R
 func rewrite(t *testing.T, name string, change func([]byte) []byte) {
 	t.Helper()
 	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testkit.Must(t, os.WriteFile(name, change(b), 0o600))
 }
 
@@ -313,9 +305,7 @@ func TestWhatJavaTruncatedDoesNotComeBack(t *testing.T) {
 		rewrite(t, name, func(b []byte) []byte {
 			// A leader of term 3 has put a short entry in the place of the file's first; those after it are stale.
 			h, err := entry.ReadHeader(b)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			e := entry.New(0, []byte("new"))
 			entry.Stamp(e, h.Index, 3, h.Pos, false)
 			clear(e[36:44])
@@ -324,9 +314,7 @@ func TestWhatJavaTruncatedDoesNotComeBack(t *testing.T) {
 		})
 		_ = os.WriteFile(root+"/currterm", []byte("voteLeader=\ncurrTerm=3\n"), 0o600)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if r.Last >= 599 || r.Runs[len(r.Runs)-1].Term != 3 || !r.TailCleared {
 		t.Fatalf("%+v", r)
 	}
@@ -342,9 +330,7 @@ func TestJavaHasRemovedTheFirstFiles(t *testing.T) {
 			_ = os.Remove(filepath.Join(root, "data", mappedfile.Name(n*65536)))
 		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	b, n, release, err := l.View(l.First(), 1, 1)
 	if err != nil || n != 1 {
 		t.Fatal(err)

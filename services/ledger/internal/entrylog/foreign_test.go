@@ -21,9 +21,7 @@ func dledger(t *testing.T, start int64, entries int) *memfs.FS {
 	for i, e := range made(0, entries, 1) {
 		entry.Stamp(e.Payload, e.Index, e.Term, start+int64(at), false)
 		h, err := entry.Read(e.Payload)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		at += copy(data[at:], e.Payload)
 		copy(index[i*entry.UnitSize:], entry.AppendUnit(nil, entry.UnitOf(&h)))
 	}

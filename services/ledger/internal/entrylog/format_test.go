@@ -17,15 +17,11 @@ import (
 func example(t *testing.T, prefix string) []byte {
 	t.Helper()
 	text, err := os.ReadFile("FORMAT.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for line := range strings.Lines(string(text)) {
 		if rest, ok := strings.CutPrefix(line, "    "+prefix); ok {
 			b, err := hex.DecodeString(strings.NewReplacer(" ", "", "\n", "").Replace(rest))
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			return b
 		}
 	}

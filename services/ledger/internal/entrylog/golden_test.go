@@ -33,9 +33,7 @@ type line struct {
 func dump(t *testing.T, dir string) []line {
 	t.Helper()
 	f, err := os.Open(filepath.Join(dir, "dump.jsonl"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer f.Close()
 	var all []line
 	for s := bufio.NewScanner(f); s.Scan(); {
@@ -62,9 +60,7 @@ func files(t *testing.T, dir string) map[string]string {
 		all[name] = string(data)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return all
 }
 
@@ -93,9 +89,7 @@ func TestGoldenStoresAreReadAsJavaReadsThem(t *testing.T) {
 		root := filepath.Join(dir, "dledger-"+node)
 		before := files(t, root)
 		l, r, err := entrylog.Open(vfs.OS(), root, entrylog.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if hard := (raft.HardState{Term: 2, Vote: vote, Voter: true}); !r.Java || r.HardState != hard || r.Last != 599 || r.Committed != 599 || r.TailCleared {
 			t.Errorf("%s: recovered %+v", node, r)
 		}
@@ -140,9 +134,7 @@ func TestGoldenStoreGoesOn(t *testing.T) {
 	root := filepath.Join(dir, "dledger-n1")
 	before := files(t, root)
 	l, _, err := entrylog.Open(vfs.OS(), root, entrylog.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testkit.Must(t, l.SaveHard(raft.HardState{Term: 3, Vote: "n1", Voter: true}))
 	appendTo(t, l, noOp(600, 3))
 	for i := range 60 {

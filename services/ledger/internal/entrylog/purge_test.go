@@ -111,9 +111,7 @@ func TestPurgeBesideAReader(t *testing.T) {
 	if err == nil {
 		err = l.Purge(200, 0)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if h, err := entry.Read(b); err != nil || h.Index != 0 {
 		t.Errorf("%+v, %v", h, err)
 	}

@@ -370,9 +370,7 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 	o := options()
 	o.DataFileSize, o.IndexFileSize = 16<<20, 1<<20
 	l, _, err := entrylog.Open(vfs.OS(), t.TempDir(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	batch := made(0, 10, 1)
 	next := raft.Index(0)
 	if n := testing.AllocsPerRun(200, func() {

@@ -18,9 +18,7 @@ func TestNoDescriptorForTheNextFile(t *testing.T) {
 		if err == nil {
 			err = l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true})
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		appendTo(t, l, made(0, 10, 1))
 		lift := testkit.LimitDescriptors(t, free)
 		for i := 0; err == nil && i < 1000; i++ {

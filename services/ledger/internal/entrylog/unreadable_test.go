@@ -20,9 +20,7 @@ func TestAnEntryThatCannotBeRead(t *testing.T) {
 	dir, o := t.TempDir(), options()
 	o.DataFileSize = int64(16 * os.Getpagesize())
 	l, _, err := entrylog.Open(vfs.OS(), dir, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	appendTo(t, l, made(0, 100, 1))
 	sync(t, l)
 	testkit.Must(t, os.Truncate(filepath.Join(dir, "data", mappedfile.Name(0)), int64(os.Getpagesize())))
@@ -51,9 +49,7 @@ func TestAnEndThatCannotBeRead(t *testing.T) {
 	dir, left, o := t.TempDir(), t.TempDir(), options()
 	o.DataFileSize = int64(16 * os.Getpagesize())
 	l, _, err := entrylog.Open(vfs.OS(), dir, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	appendTo(t, l, made(0, 100, 1))
 	sync(t, l)
 	if err := os.CopyFS(left, os.DirFS(dir)); err != nil { // the process was killed

@@ -19,15 +19,11 @@ import (
 func example(t *testing.T, prefix string) []byte {
 	t.Helper()
 	text, err := os.ReadFile("FORMAT.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for line := range strings.Lines(string(text)) {
 		if strings.HasPrefix(line, "    "+prefix) {
 			b, err := hex.DecodeString(strings.NewReplacer(" ", "", "\n", "").Replace(line))
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			return b
 		}
 	}
@@ -43,9 +39,7 @@ func TestFormatExamples(t *testing.T) {
 	b := appendPayload(nil, 7, []byte("hello"), &key)
 	entry.Stamp(b, 3, 1, 0, false)
 	h, err := entry.Read(b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if want := example(t, "68656c6c6f"); !bytes.Equal(h.Body(b), want) || h.Channel != Channel {
 		t.Errorf("% x, want % x", h.Body(b), want)
 	}
@@ -68,9 +62,7 @@ func TestOtherEntriesHaveNoKey(t *testing.T) {
 	}{{0, 100}, {7, 28}, {Channel, 28}, {Channel, 1}} {
 		b := entry.New(tc.channel, make([]byte, tc.body))
 		h, err := entry.Read(b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if c := Read(&h, b); c.Keyed || len(c.Body) != tc.body || c.Channel != tc.channel {
 			t.Errorf("channel %x, %d bytes: %+v", tc.channel, tc.body, c)
 		}

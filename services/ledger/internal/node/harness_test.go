@@ -78,9 +78,7 @@ func newCluster(t *testing.T, n int, tune func(*node.Options)) *cluster {
 func (c *cluster) start(id raft.NodeID, fsys *memfs.FS, bootstrap bool) *member {
 	c.t.Helper()
 	log, r, err := entrylog.Open(fsys, root, entrylog.Options{DataFileSize: 64 << 10, IndexFileSize: 32 << 10, BootID: c.boot, Async: c.async})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	if bootstrap {
 		testkit.Must(c.t, log.Bootstrap())
 		r.HardState = raft.Bootstrap()
@@ -92,9 +90,7 @@ func (c *cluster) start(id raft.NodeID, fsys *memfs.FS, bootstrap bool) *member 
 	}
 	m := &member{id: id, c: c, fsys: fsys, log: log, done: make(chan error, 1)}
 	m.node, err = node.New(o, r.Start, slowLog{log, &m.flushDelay}, m)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	c.mu.Lock()
 	c.nodes[id] = m
 	c.mu.Unlock()
@@ -282,9 +278,7 @@ func (c *cluster) put(bodies ...string) raft.Index {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	i, err := c.leader().put(ctx, bodies...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	return i
 }
 

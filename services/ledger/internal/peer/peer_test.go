@@ -97,9 +97,7 @@ func pair(t *testing.T, l peer.Log, tune func(*peer.Options)) (a, b *end, proxy 
 	var listeners []net.Listener
 	for range 2 {
 		ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		listeners = append(listeners, ln)
 	}
 	proxy = testkit.NewProxy(t, listeners[1].Addr().String())
@@ -116,9 +114,7 @@ func pair(t *testing.T, l peer.Log, tune func(*peer.Options)) (a, b *end, proxy 
 			tune(&o)
 		}
 		tr, err := peer.New(o, l, ends[i])
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		ends[i].tr = tr
 		srv := grpc.NewServer()
 		members := peer.NewMembers(tr, nil)
@@ -316,9 +312,7 @@ func TestStreamsLeaveNothingBehind(t *testing.T) {
 		return raft.Message{Type: raft.CompareAnswer, Term: m.Term, Index: -1, LogTerm: -1}, m.Type == raft.Compare && m.Seq%2 == 0
 	}
 	conn, err := grpc.NewClient("passthrough:///"+proxy.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer conn.Close()
 	client := ledgerv1.NewPushServiceClient(conn)
 	var cancels []context.CancelFunc
@@ -327,9 +321,7 @@ func TestStreamsLeaveNothingBehind(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancels = append(cancels, cancel)
 		s, err := client.Push(ctx, grpc.WaitForReady(true))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		e := &ledgerv1.Envelope{Group: "g", From: "a", To: "b", Term: 1}
 		if i%10 == 9 {
 			e.Group = "other"
@@ -370,9 +362,7 @@ func TestUnaryPushesThatTheNodeMerges(t *testing.T) {
 		return raft.Message{Type: raft.AppendAnswer, Term: m.Term, Index: 10, ReadID: m.ReadID}, calls == 3
 	}
 	conn, err := grpc.NewClient("passthrough:///"+proxy.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer conn.Close()
 	var wg sync.WaitGroup
 	for range 3 {

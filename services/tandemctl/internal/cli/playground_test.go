@@ -22,9 +22,7 @@ import (
 func self(t *testing.T) string {
 	t.Helper()
 	path, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return path
 }
 
@@ -59,9 +57,7 @@ func TestPlayground(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	pid, err := strconv.Atoi(pidOf.FindStringSubmatch(out.String())[1])
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testkit.Must(t, syscall.Kill(pid, syscall.SIGKILL))
 	config := filepath.Join(dir, "slave-2", "storage.yaml")
 	out.waitFor(t, "has ended: signal: killed\n  start it again:  "+self(t)+" -config "+config)
@@ -136,9 +132,7 @@ func TestPlaygroundFromAStore(t *testing.T) {
 	}
 	var names []string
 	entries, err := os.ReadDir(data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
@@ -232,9 +226,7 @@ func TestPlaygroundThatRunsIsLeftAlone(t *testing.T) {
 	out.waitFor(t, "Ready.")
 	config := filepath.Join(dir, "master", "storage.yaml")
 	before, err := os.ReadFile(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	r := ctl(t, "", "", "playground", "--no-configsync", "--storage-bin", self(t), "--dir", dir, "--slaves", "1", "--for", "1ms")
 	if r.code != exitFailed || !strings.Contains(r.err, "a playground runs in "+dir+" already") {
 		t.Errorf("%+v", r)

@@ -47,9 +47,7 @@ type rightsNode struct {
 
 func startRightsNode(t *testing.T) *rightsNode {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n, server := &rightsNode{t: t, addr: ln.Addr().String(), env: map[string]string{}}, grpc.NewServer()
 	configsyncv1.RegisterRightsServiceServer(server, n)
 	clusterv1.RegisterDiscoveryServiceServer(server, n)
