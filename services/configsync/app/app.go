@@ -211,7 +211,7 @@ func (a *app) openRole() error {
 	a.role = role.New(role.Options{
 		OwnAddress: c.Advertise, Peers: c.otherPeers(), TakeoverWait: c.StartWait,
 		Histories: histories, Log: a.env.Logger,
-		ProbesPeers:    a.queues != nil, // without a storage a node becomes master only at its start
+		TracksLiveness: a.queues != nil, // without a storage a node becomes master only at its start
 		OutdatedTables: a.missingChanges, Tracer: a.tracer(), OtherSiteNodes: c.siteKeys().OtherSiteAddrs(),
 	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))

@@ -135,7 +135,7 @@ func (n *simNode) start() {
 	}, tables, dial)
 	p.role = role.New(role.Options{
 		OwnAddress: self.Address, Peers: peers, TakeoverWait: 3 * time.Second, Histories: histories, Log: log,
-		ProbesPeers: true,
+		TracksLiveness: true,
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
 	p.sync, p.topics = rpc.NewSyncService(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)
 	p.done.Go(func() { _ = tables.Run(ctx) }) // both fail when the node is killed

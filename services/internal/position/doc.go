@@ -109,7 +109,7 @@
 //	is behind it, and names each pull's offset  never
 //	broadcasts                                  once for each reset; the coordinator remembers its client id
 //
-// The coordinator also remembers that a group's pull consumers have followed ([Situation.FollowsReset]). A plain one
+// The coordinator also remembers that a group's pull consumers have followed ([Situation.ShowsFollowed]). A plain one
 // then stays, and a lite one stays as long as no commit has followed the reset.
 //
 // Broadcasting consumers commit nothing, so the group's offset only serves to announce the reset to them. The

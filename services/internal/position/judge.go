@@ -106,7 +106,7 @@ type Situation struct {
 	GroupStartMayBeLost bool
 	// NewGroupOffset is where a new group would begin. It counts only if RestartsAsNewGroup is true.
 	NewGroupOffset int64
-	// HasFollowedReset says that FollowsReset has been true since the last reset: for the report's broadcaster, or else
+	// HasFollowedReset says that ShowsFollowed has been true since the last reset: for the report's broadcaster, or else
 	// for its group.
 	HasFollowedReset bool
 }
@@ -133,9 +133,9 @@ func (s Situation) Judge(c Report) Verdict {
 	return Stay
 }
 
-// FollowsReset reports whether a verdict shows that a consumer which may never commit has followed the group's last
+// ShowsFollowed reports whether a verdict shows that a consumer which may never commit has followed the last
 // reset. The coordinator remembers that, so that the reset does not move the consumer again on a new connection.
-func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
+func (s Situation) ShowsFollowed(c Report, verdict Verdict) bool {
 	return verdict == Stay &&
 		(c.broadcasts() && s.Group.IsAtResetTarget() || c.keepsOwnOffsets() && s.Group.WasEverReset())
 }

@@ -67,7 +67,7 @@ func (w *world) remember(s position.Situation, c position.Report, a position.Che
 	if a.Verdict == position.Rewind && c.BroadcasterID != "" {
 		w.readers[c.SharedStateKey()] = s.Saved.AllMembersRewinds.AfterRewind(c.NextOffset, a.RewindTo)
 	}
-	if s.FollowsReset(c, a.Verdict) {
+	if s.ShowsFollowed(c, a.Verdict) {
 		w.followed[c.BroadcasterID], w.follower = w.group.ResetID(), c.BroadcasterID
 	}
 	w.reaches[c.BroadcasterID] = s.DeliveredRangeAfter(c, a.Verdict)

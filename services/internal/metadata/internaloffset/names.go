@@ -20,5 +20,5 @@ const (
 	LiteExpiries   = Prefix + "EXPIRED"
 )
 
-// GroupDeleted stands in the place of a topic.
+// GroupDeleted stands in the place of a topic in the internal offset that marks a consumer group as deleted.
 const GroupDeleted = rocketmq.SystemPrefix + "TANDEM_DELETED"

@@ -157,15 +157,15 @@ func (c *conn) takeOffsetLookup(b *Broker, q queue, offset int64) position.Offse
 	return lookup
 }
 
-// consumerInfo is what a request and the heartbeat show of a client.
-type consumerInfo struct {
+// clientTraits is what a request and the heartbeat show of a client.
+type clientTraits struct {
 	position.Client
 	isCPP bool
 }
 
-// consumerInfo describes the client of a request. hint is its kind as far as the request alone shows it.
-func (r *Request) consumerInfo(st memberState, hint position.ConsumerKind) consumerInfo {
-	from := consumerInfo{Client: position.Client{Kind: hint, IsNewcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
+// clientTraits describes the client of a request. hint is its kind as far as the request alone shows it.
+func (r *Request) clientTraits(st memberState, hint position.ConsumerKind) clientTraits {
+	from := clientTraits{Client: position.Client{Kind: hint, IsNewcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from
@@ -182,7 +182,7 @@ func (r *Request) consumerInfo(st memberState, hint position.ConsumerKind) consu
 }
 
 // observePull gives a pull to the position, with the offset that the pull commits unless that is negative.
-func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
+func (c *cursor) observePull(from clientTraits, offset, commit int64) {
 	var lookup position.OffsetLookup
 	now := time.Now()
 	c.mu.Lock()
@@ -204,7 +204,7 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 }
 
 // observeCommit gives a consumer's UPDATE_CONSUMER_OFFSET request to the position.
-func (c *cursor) observeCommit(from consumerInfo, offset int64) {
+func (c *cursor) observeCommit(from clientTraits, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
 	c.isCPPClient = from.isCPP

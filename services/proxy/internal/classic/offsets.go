@@ -141,7 +141,7 @@ func (s *Server) commitOffset(ctx context.Context, r *Request) (Answer, error) {
 	}
 	cursor, err := r.conn.getOrCreateCursor(q)
 	if err == nil {
-		cursor.observeCommit(r.consumerInfo(st, position.MaySeek), offset)
+		cursor.observeCommit(r.clientTraits(st, position.MaySeek), offset)
 	}
 	return Answer{}, err
 }

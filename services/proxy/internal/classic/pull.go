@@ -163,7 +163,7 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 	}
 	p.cursor.attachQueueEnd()
 	p.cursor.pendingPulls.Add(1)
-	p.cursor.observePull(p.request.consumerInfo(st, p.consumerKind), p.nextOffset, p.commitOffset)
+	p.cursor.observePull(p.request.clientTraits(st, p.consumerKind), p.nextOffset, p.commitOffset)
 	p.passedChecks, p.lacksHeartbeat, p.pollDeadline = true, st.member == nil, p.stepStartedAt.Add(p.longPollTime)
 	if p.longPollTime > 0 {
 		p.registerForWakeups()
@@ -328,7 +328,7 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	if p.lacksHeartbeat { // A heartbeat or a roster may have woken the pull.
 		p.lacksHeartbeat = st.member == nil
 		cursor.withPosition(func(at *position.Position) {
-			at.ObserveClient(p.request.consumerInfo(st, p.consumerKind).Client)
+			at.ObserveClient(p.request.clientTraits(st, p.consumerKind).Client)
 		})
 	}
 	by, state, err := p.checkPosition(cursor)

@@ -30,7 +30,7 @@ func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, n
 	}
 	reset := fs.byQueue[q]
 	if reset == nil || reset.resetEpoch != resets {
-		fs.drop(q)
+		fs.forgetQueue(q)
 		reset = &followedReset{resetEpoch: resets, firstFollowedAt: now, followerIDs: map[string]bool{}}
 	}
 	if !reset.followerIDs[client] && fs.quotaUsed < maxLocks {
@@ -39,8 +39,8 @@ func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, n
 	}
 }
 
-// drop forgets the followers in a queue. The caller holds the lock.
-func (fs *ResetFollowers) drop(q groupmeta.Queue) {
+// forgetQueue forgets the followers in a queue. The caller holds the lock.
+func (fs *ResetFollowers) forgetQueue(q groupmeta.Queue) {
 	if reset := fs.byQueue[q]; reset != nil {
 		for client := range reset.followerIDs {
 			fs.quotaUsed -= clientQuotaWeight(client)
@@ -78,7 +78,7 @@ func (fs *ResetFollowers) Expire(before int64) map[groupmeta.Queue]uint32 {
 	for q, reset := range fs.byQueue {
 		if reset.firstFollowedAt <= before {
 			old[q] = reset.resetEpoch
-			fs.drop(q)
+			fs.forgetQueue(q)
 		}
 	}
 	return old

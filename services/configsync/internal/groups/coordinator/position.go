@@ -236,7 +236,7 @@ func (s *session) updateBroadcasterState(
 		changed = broadcasters.AddRewind(q.metaKey(), report.SharedStateKey(),
 			report.NextOffset, now.RewindTo(report)) || changed
 	}
-	if now.FollowsReset(report, verdict) {
+	if now.ShowsFollowed(report, verdict) {
 		changed = broadcasters.SetFollowedReset(q.metaKey(), report.BroadcasterID, reset) || changed
 		if report.BroadcasterID != "" {
 			changed = broadcasters.SetFollowedReset(q.metaKey(), position.AllBroadcasters, reset) || changed

@@ -96,8 +96,8 @@ type Options struct {
 	OtherSiteNodes []string
 	TakeoverWait   time.Duration
 	Histories      HistoryStore
-	// ProbesPeers has the peers probed all the time, so that a new master does not wait TakeoverWait for a dead one.
-	ProbesPeers bool
+	// TracksLiveness has the peers probed all the time, so that a new master does not wait TakeoverWait for a dead one.
+	TracksLiveness bool
 	// OutdatedTables returns which committed changes of the tables this node lacks. It may be nil.
 	OutdatedTables func() tableversion.OutdatedTables
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
@@ -194,7 +194,7 @@ func New(o Options, s Source, t Tables, p PeerClient, f Follower, epochs Promise
 	}
 	m.peerPoll.SetSilentPeers(nil)
 	probe := m.probe
-	if !o.ProbesPeers {
+	if !o.TracksLiveness {
 		probe = nil
 	}
 	m.liveness = replica.NewLiveness(o.TakeoverWait, probe)

@@ -54,7 +54,7 @@ type Version struct {
 	Counter   int64 // one more with each change
 }
 
-// Compare orders by state, counter, timestamp, as DataVersion#compare does.
+// Compare orders by epoch, counter, timestamp, as DataVersion#compare does.
 func (v Version) Compare(o Version) int {
 	return cmp.Or(cmp.Compare(v.Epoch, o.Epoch), cmp.Compare(v.Counter, o.Counter), cmp.Compare(v.Timestamp, o.Timestamp))
 }
