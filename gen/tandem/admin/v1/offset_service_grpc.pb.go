@@ -40,6 +40,7 @@ type OffsetServiceClient interface {
 	// ListLag counts the messages that consumer groups have not finished: new messages, unacknowledged messages, and
 	// retries. A consumer group reads a topic once it has an offset there in any broker group. From then on all queues of
 	// that topic count, in all broker groups. A consumer group that reads no topic, or does not exist, has no row.
+	// While a consumer group has members, only the topics to which they subscribe count.
 	// A `group` on which the caller has no right fails with ACCESS_DENIED, and such a `topic` has no rows.
 	ListLag(ctx context.Context, in *ListLagRequest, opts ...grpc.CallOption) (*ListLagResponse, error)
 	// DescribeConsumerGroup returns a consumer group's members and queues, and findings that say why it is stuck. It fails
@@ -175,6 +176,7 @@ type OffsetServiceServer interface {
 	// ListLag counts the messages that consumer groups have not finished: new messages, unacknowledged messages, and
 	// retries. A consumer group reads a topic once it has an offset there in any broker group. From then on all queues of
 	// that topic count, in all broker groups. A consumer group that reads no topic, or does not exist, has no row.
+	// While a consumer group has members, only the topics to which they subscribe count.
 	// A `group` on which the caller has no right fails with ACCESS_DENIED, and such a `topic` has no rows.
 	ListLag(context.Context, *ListLagRequest) (*ListLagResponse, error)
 	// DescribeConsumerGroup returns a consumer group's members and queues, and findings that say why it is stuck. It fails

@@ -37,9 +37,9 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // OffsetService keeps the offsets of consumer groups and of the delay schedule. An offset goes back only by a reset.
-// Commits are for the master (else NOT_MASTER); they are gathered in memory and saved every flushConsumerOffsetInterval
-// (5 s) and at shutdown: what a crash of the master may lose are the commits since then, unless a commit asks to be
-// durable. Queries are answered by every node.
+// Commits are for the master (else NOT_MASTER). They are gathered in memory, and saved every 200 ms and at shutdown.
+// A crash of the master may lose the commits since then, unless a commit asks to be durable. Queries are answered by
+// every node.
 type OffsetServiceClient interface {
 	// Commit sets the offset of one queue. One that is lower than what is there changes nothing.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
@@ -201,9 +201,9 @@ func (c *offsetServiceClient) ResetDelay(ctx context.Context, in *ResetDelayRequ
 // for forward compatibility.
 //
 // OffsetService keeps the offsets of consumer groups and of the delay schedule. An offset goes back only by a reset.
-// Commits are for the master (else NOT_MASTER); they are gathered in memory and saved every flushConsumerOffsetInterval
-// (5 s) and at shutdown: what a crash of the master may lose are the commits since then, unless a commit asks to be
-// durable. Queries are answered by every node.
+// Commits are for the master (else NOT_MASTER). They are gathered in memory, and saved every 200 ms and at shutdown.
+// A crash of the master may lose the commits since then, unless a commit asks to be durable. Queries are answered by
+// every node.
 type OffsetServiceServer interface {
 	// Commit sets the offset of one queue. One that is lower than what is there changes nothing.
 	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
