@@ -26,10 +26,8 @@ func heldCluster(t *testing.T, n int) (c *Cluster, asked *atomic.Int32, answer c
 		b := &Broker{Name: strconv.Itoa(i)}
 		b.health.up.Store(true)
 		b.topicCache.runInBackground, b.groupCache.runInBackground = spawn, spawn
-		b.topicCache.fetch =
-			func(context.Context, string) (*config.Topic, error) { hold(); return &config.Topic{}, nil }
-		b.groupCache.fetch =
-			func(context.Context, string) (*config.Group, error) { hold(); return &config.Group{}, nil }
+		b.topicCache.fetch = func(context.Context, string) (*config.Topic, error) { hold(); return &config.Topic{}, nil }
+		b.groupCache.fetch = func(context.Context, string) (*config.Group, error) { hold(); return &config.Group{}, nil }
 		c.brokers = append(c.brokers, b)
 	}
 	return c, asked, answer

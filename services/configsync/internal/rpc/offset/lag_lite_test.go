@@ -107,7 +107,8 @@ func (*liteWorld) LagAndLoss(_, _ string, at entry.QueueOffset, b storageclient.
 	return b.Max - max(at.Offset, b.Min), 0
 }
 
-func (w *liteWorld) LiteSubscriptions(_, _ string) []string                             { return w.subscribed }
+func (w *liteWorld) LiteSubscriptions(_, _ string) []string { return w.subscribed }
+
 func (w *liteWorld) LiteTopicsInUse(_, _ string) map[string]bool                        { return w.inUse }
 func (*liteWorld) DescribeLite(_, _ string, _ []*configsyncv1.LiteTopicLag)             {}
 func (*liteWorld) ApplyAndReplicateReset(context.Context, table.Reset, uint32) []string { return nil }
