@@ -81,14 +81,14 @@ func mutantsOfHistories() []mutant {
 	rivals := func(seed uint64) run { return run{seed, "async", "broker", "force", 3 * time.Minute} }
 	wrongLog := []judge.Check{judge.RestoreDiffers, judge.RestoreFails}
 	return []mutant{{
-		name: "1 names have no id of the epoch", run: rivals(1), checks: wrongLog,
+		name: "1 names have no id of the epoch", run: rivals(21), checks: wrongLog,
 		file: "services/storage/app/archive.go", after: "out.Log.History = st.Lineage.Epochs",
 		code: `out.Log.History = nil
 			for _, e := range st.Lineage.Epochs {
 				e.ID = uint64(e.Epoch); out.Log.History = append(out.Log.History, e)
 			}`,
 	}, {
-		name: "1 an object spans two epochs", run: rivals(1), checks: wrongLog,
+		name: "1 an object spans two epochs", run: rivals(21), checks: wrongLog,
 		file: rules + "history.go", after: "h[i].Start > r.From {\n\t\ti--\n\t}",
 		code: "return Name{Kind: kind, Range: r, Epoch: h[i].Key(), Time: now}",
 	}, {
@@ -100,7 +100,7 @@ func mutantsOfHistories() []mutant {
 			}
 			slices.SortStableFunc(cover, func(a, b Piece) int { return int(a.From - b.From) })`,
 	}, {
-		name: "3 another history counts as uploaded", run: rivals(9),
+		name: "3 another history counts as uploaded", run: rivals(17),
 		checks: []judge.Check{judge.RestoreFails, judge.ArchiveBehind},
 		file:   rules + "upload.go", after: "lasting, floor := c.Lasting(), c.Floor(l)",
 		code: "for _, n := range lasting { n.Epoch = l.History.Last().Key(); lasting = append(lasting, n) }",
@@ -139,8 +139,8 @@ func mutantsOfRemovals() []mutant {
 		code: "return c.announced(e)",
 	}, {
 		name: "7 expiry does not mark first", run: expiry(4), checks: []judge.Check{judge.ExpiredEarly},
-		file: rules + "expire.go", after: "range c.unneeded(h, p, now) {",
-		code: "ripe[n] = true",
+		file: "services/storage/internal/tiered/archiver/expire.go", after: ", policy, at)",
+		code: "for _, n := range mark { remove, p.deletablePacks[n] = append(remove, n), true }",
 	}, {
 		name: "7 expiry ignores the window", run: expiry(4), checks: []judge.Check{judge.RestoreFails},
 		file: rules + "expire.go", after: "start := now - p.Window",
