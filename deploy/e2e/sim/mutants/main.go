@@ -57,7 +57,7 @@ func main() {
 // mutatedSources returns the changed and the added files, by their paths from the top of the repository.
 func mutatedSources(top string) map[string]string {
 	files := map[string]string{}
-	for _, m := range mutants() {
+	for _, m := range places() {
 		if files[m.file] == "" {
 			files[m.file] = string(must.Get(os.ReadFile(filepath.Join(top, m.file))))
 		}

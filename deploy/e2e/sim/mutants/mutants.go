@@ -15,8 +15,8 @@ type mutant struct {
 	name string
 	// The code is run after a text that the file has once.
 	file, after, code string
-	// A mutant may have a second place in the same file.
-	alsoAfter, alsoCode string
+	// A mutant may have a second place.
+	alsoFile, alsoAfter, alsoCode string
 	// The run fails one of the checks.
 	run    run
 	checks []judge.Check
@@ -54,6 +54,7 @@ func mutantsOfDisasters() []mutant {
 		checks: []judge.Check{judge.GroupStalls},
 		file:   storage + "failover/epoch/site.go", after: "EpochFloor() int64 {", code: "return 0",
 		// Otherwise a promoted standby would take its own epoch for outdated, and would never serve.
+		alsoFile:  storage + "failover/epoch/site.go",
 		alsoAfter: "IsNewerThanLog(l epochs.History) bool {", alsoCode: "return false",
 	}, {
 		name: "disaster: the fence is not saved", run: playing("site-split"), checks: []judge.Check{judge.FenceFails},
@@ -146,9 +147,11 @@ func mutantsOfRemovals() []mutant {
 		file: rules + "expire.go", after: "start := now - p.Window",
 		code: "start = now",
 	}, {
-		name: "7 a pack goes although a point needs it", run: expiry(4), checks: []judge.Check{judge.RestoreFails},
+		name: "7 a pack goes although a point needs it", run: expiry(2), checks: []judge.Check{judge.RestoreFails},
 		file: rules + "expire.go", after: "start := now - p.Window",
 		code: "needed = End",
+		// These seeds keep the whole log, so the master would otherwise upload a marked pack again before it goes.
+		alsoFile: rules + "contents.go", alsoAfter: "Lasting() []Name {", alsoCode: "return c.committed(c.Names)",
 	}, {
 		name: "7 a pack goes although its topic is kept", run: expiry(4), checks: []judge.Check{judge.ExpiredEarly},
 		file: rules + "expire.go", after: "expired(pack Pack, now int64) bool {",
@@ -168,9 +171,17 @@ func (m mutant) addTo(source string) (string, error) {
 	if n := strings.Count(source, m.after); n != 1 {
 		return "", fmt.Errorf("the mutant %q needs %q once in %s, which has it %d times", m.name, m.after, m.file, n)
 	}
-	source = strings.Replace(source, m.after, fmt.Sprintf("%s\nif mutant == %q {\n%s\n}\n", m.after, m.name, m.code), 1)
-	if m.alsoAfter == "" {
-		return source, nil
+	code := fmt.Sprintf("%s\nif mutant == %q {\n%s\n}\n", m.after, m.name, m.code)
+	return strings.Replace(source, m.after, code, 1), nil
+}
+
+// places returns a mutant for each place that is changed.
+func places() []mutant {
+	all := mutants()
+	for _, m := range mutants() {
+		if m.alsoFile != "" {
+			all = append(all, mutant{name: m.name, file: m.alsoFile, after: m.alsoAfter, code: m.alsoCode})
+		}
 	}
-	return mutant{name: m.name, file: m.file, after: m.alsoAfter, code: m.alsoCode}.addTo(source)
+	return all
 }
