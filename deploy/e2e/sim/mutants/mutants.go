@@ -83,10 +83,10 @@ func mutantsOfHistories() []mutant {
 	wrongLog := []judge.Check{judge.RestoreDiffers, judge.RestoreFails}
 	return []mutant{{
 		name: "1 names have no id of the epoch", run: rivals(21), checks: wrongLog,
-		file: "services/storage/app/archive.go", after: "out.Log.History = st.Lineage.Epochs",
-		code: `out.Log.History = nil
+		file: "services/storage/app/archive.go", after: "out.CommitLog.History = st.Lineage.Epochs",
+		code: `out.CommitLog.History = nil
 			for _, e := range st.Lineage.Epochs {
-				e.ID = uint64(e.Epoch); out.Log.History = append(out.Log.History, e)
+				e.ID = uint64(e.Epoch); out.CommitLog.History = append(out.CommitLog.History, e)
 			}`,
 	}, {
 		name: "1 an object spans two epochs", run: rivals(21), checks: wrongLog,
