@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -87,6 +88,51 @@ func TestPutsLeaveASilentSiteForItsPromotedStandby(t *testing.T) {
 	}
 	if _, err := p.Put(ctx, message(2)); err != nil || len(bodies(standby)) != 1 {
 		t.Fatalf("the next put: %v; the standby has %v", err, bodies(standby))
+	}
+}
+
+func TestPutsLeaveASilentMasterForASlaveThatWasPromotedByHand(t *testing.T) {
+	t.Parallel()
+	old, promoted := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{Epoch: 2})
+	hangAtPut(t, old)
+	p := dial(t, client.Options{Timeout: time.Minute}, old, promoted).Producer(client.ProducerOptions{})
+	ctx := within(t, 20*time.Second)
+	if _, err := p.Put(ctx, message(1)); !errors.Is(err, client.ErrOutcomeUnknown) {
+		t.Fatalf("the put that was waiting: %v", err)
+	}
+	if _, err := p.Put(ctx, message(2)); err != nil || len(bodies(promoted)) != 1 {
+		t.Fatalf("the next put: %v; the new master has %v", err, bodies(promoted))
+	}
+}
+
+func TestPutsDoNotLeaveASilentMasterForAnOlderOne(t *testing.T) {
+	t.Parallel()
+	putsStayInEpoch2(t, 1, nil)
+}
+
+func TestPutsDoNotLeaveASilentMasterForADrill(t *testing.T) {
+	t.Parallel()
+	putsStayInEpoch2(t, 3, &storagev1.SiteStatus{Standby: true, Drill: true})
+}
+
+// putsStayInEpoch2 checks that a put waits for its silent master, although another listed node is writable.
+func putsStayInEpoch2(t *testing.T, otherEpoch int64, otherSite *storagev1.SiteStatus) {
+	t.Helper()
+	master := clienttest.Start(t, clienttest.Options{Epoch: 2})
+	other := clienttest.Start(t, clienttest.Options{Epoch: otherEpoch})
+	hangAtPut(t, master)
+	ctx, cancel := context.WithCancel(within(t, time.Minute))
+	defer cancel()
+	var questions atomic.Int32
+	other.OnStatus(func(st *storagev1.StatusResponse) {
+		st.Site = otherSite
+		if questions.Add(1) == 3 { // The first survey and one whole search are over.
+			cancel()
+		}
+	})
+	p := dial(t, client.Options{Timeout: time.Minute}, master, other).Producer(client.ProducerOptions{})
+	if _, err := p.Put(ctx, message(1)); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the put has not waited for its master: %v", err)
 	}
 }
 

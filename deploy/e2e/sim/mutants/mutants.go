@@ -101,7 +101,7 @@ func mutantsOfHistories() []mutant {
 			}
 			slices.SortStableFunc(cover, func(a, b Piece) int { return int(a.From - b.From) })`,
 	}, {
-		name: "3 another history counts as uploaded", run: rivals(17),
+		name: "3 another history counts as uploaded", run: rivals(9),
 		checks: []judge.Check{judge.RestoreFails, judge.ArchiveBehind},
 		file:   rules + "upload.go", after: "lasting, floor := c.Lasting(), c.Floor(l)",
 		code: "for _, n := range lasting { n.Epoch = l.History.Last().Key(); lasting = append(lasting, n) }",

@@ -51,6 +51,7 @@ type Node struct {
 
 	watch  *watch                         // carries the calls of Msg and Delivery
 	direct storagev1.MessageServiceClient // passes no gate
+	epoch  atomic.Int64                   // from the node's last status; 0: not known
 }
 
 // LeftBehind reports whether the node was just found silent or cut off from a group that has another master.
@@ -84,7 +85,11 @@ func NewStorages(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (St
 		},
 		Elects: expectsNewMaster,
 		Status: func(ctx context.Context, n *Node) (*storagev1.StatusResponse, error) {
-			return n.Admin.Status(ctx, &storagev1.StatusRequest{})
+			st, err := n.Admin.Status(ctx, &storagev1.StatusRequest{})
+			if err == nil {
+				n.epoch.Store(lastEpoch(st))
+			}
+			return st, err
 		},
 	})
 	return s, err
@@ -113,7 +118,7 @@ func storageReport(st *storagev1.StatusResponse) roster.Report {
 }
 
 // leftBehind reports whether the node at addr does not respond or has lost its group, while another one is the master
-// of a group with ha.failover, or its promoted standby. Puts go to that one from then on.
+// of a group with ha.failover, its promoted standby, or the master of a later epoch. Puts go to that one from then on.
 func (s Storages) leftBehind(addr string, broken bool) (is bool, next time.Duration) {
 	patience := checkTimeout
 	if broken { // The address of a container that has died answers no attempt to connect.
@@ -133,12 +138,24 @@ func (s Storages) leftBehind(addr string, broken bool) (is bool, next time.Durat
 	}
 	best, replies := s.search(context.Background())
 	for _, r := range replies {
-		if r.Node == best && outranksSilentNodes(r.Status) && best.Addr != addr {
+		if best != nil && r.Node == best && best.Addr != addr &&
+			(outranksSilentNodes(r.Status) || s.isSuperseded(addr, r.Status)) {
 			s.Moved(best.Addr)
 			return true, watchEvery
 		}
 	}
 	return false, watchEvery
+}
+
+// isSuperseded reports whether the node at addr was last seen in an earlier epoch than the master's. Without
+// ha.failover, only that tells a promoted slave from an old master that still takes puts. A drill supersedes no node.
+func (s Storages) isSuperseded(addr string, master *storagev1.StatusResponse) bool {
+	n, err := s.Get(addr)
+	if err != nil || master.GetSite().GetDrill() {
+		return false
+	}
+	seen := n.epoch.Load()
+	return seen > 0 && seen < lastEpoch(master)
 }
 
 // unlinked is leftBehind for a node without ha.failover that responds: it is a slave without a link, while another one
