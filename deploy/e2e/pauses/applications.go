@@ -3,7 +3,9 @@ package pauses
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -101,6 +103,10 @@ func feed(ctx context.Context, program *steady.Client) {
 func (s *stage) measure(from step, to time.Time) (rows []row) {
 	s.load.Check()
 	producers := s.load.Producers(from.began, to)
+	var lostPulls map[string]bool
+	if !s.killed.IsZero() {
+		lostPulls = groupsWithLostPulls(string(must.Get(os.ReadFile(filepath.Join(s.Dir, classicJavaLog)))), s.killed)
+	}
 	for _, family := range s.families() {
 		total := func(ordered bool) sends {
 			a := judge.Total(slices.DeleteFunc(slices.Clone(producers), func(a judge.Activity) bool {
@@ -110,9 +116,12 @@ func (s *stage) measure(from step, to time.Time) (rows []row) {
 		}
 		r := row{Step: from.name, Family: family, Plain: total(false), Ordered: total(true)}
 		for _, g := range groupsOf(family) {
-			if pause := s.load.GroupPause(g, from.began, to); g.Ordered {
+			switch pause := s.load.GroupPause(g, from.began, to); {
+			case g.Ordered:
 				r.OrderedGroups = max(r.OrderedGroups, pause)
-			} else {
+			case lostPulls[g.Name]:
+				r.GroupsWithLostPulls = max(r.GroupsWithLostPulls, pause)
+			default:
 				r.PlainGroups = max(r.PlainGroups, pause)
 			}
 		}

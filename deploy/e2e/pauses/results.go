@@ -28,6 +28,8 @@ type row struct {
 	Plain, Ordered sends
 	// PlainGroups and OrderedGroups are the longest pauses of the unordered and the ordered consumer groups.
 	PlainGroups, OrderedGroups time.Duration
+	// GroupsWithLostPulls is the longest pause of the unordered groups that groupsWithLostPulls excuses.
+	GroupsWithLostPulls time.Duration
 }
 
 func (r row) consumerPause() time.Duration { return max(r.PlainGroups, r.OrderedGroups) }
@@ -44,7 +46,7 @@ func (s sends) String() string {
 
 func (r row) String() string {
 	return fmt.Sprintf("sends: %v; ordered: %v; consumers: %.1f s; ordered: %.1f s",
-		r.Plain, r.Ordered, r.PlainGroups.Seconds(), r.OrderedGroups.Seconds())
+		r.Plain, r.Ordered, max(r.PlainGroups, r.GroupsWithLostPulls).Seconds(), r.OrderedGroups.Seconds())
 }
 
 // goal returns what the manual promises for a row, or an empty text, and whether the promise has held.
@@ -58,7 +60,11 @@ func (p plan) goal(r row) (promise string, held bool) {
 	case p.Scene == quickRestart && p.Setup == brokers && r.Family == classicGo: // it waits 30 s for a lost pull
 		return "sends 4 s", sendPause <= 4*time.Second
 	case p.Scene == quickRestart && p.Setup == brokers:
-		return "sends 4 s, consumers 7 s", sendPause <= 4*time.Second && r.PlainGroups <= 7*time.Second
+		promise = "sends 4 s, consumers 7 s"
+		if r.GroupsWithLostPulls > 0 {
+			promise += ", 37 s with lost pulls"
+		}
+		return promise, sendPause <= 4*time.Second && max(r.PlainGroups, r.GroupsWithLostPulls-pullTimeout) <= 7*time.Second
 	case (p.Scene == silentSlave || p.Scene == silentMaster) && p.balanced():
 		return "sends 7 s", sendPause <= 7*time.Second
 	case p.Scene == rolling && p.balanced(): // a pull that ends with its proxy makes the Go client sleep for 3 s

@@ -72,6 +72,7 @@ type stage struct {
 	load    *steady.Load
 	steps   []step
 	results results
+	killed  time.Time // when the master was dead in the scene quickRestart
 }
 
 // step is a part of a scene that gets its own figures. It lasts until the next step begins.
@@ -126,7 +127,11 @@ func (s *stage) disturb(ctx context.Context) {
 			func() { master.running[0] = master.launch(ctx, master.programs[0]) })
 	case quickRestart:
 		s.Away = restartDelay
-		s.outage(ctx, "crash and restart", master, master.kill, func() { master.start(ctx) })
+		kill := func() {
+			master.kill()
+			s.killed = time.Now()
+		}
+		s.outage(ctx, "crash and restart", master, kill, func() { master.start(ctx) })
 	case frozenSlave:
 		s.outage(ctx, "freeze", slave, func() { slave.signal(syscall.SIGSTOP) }, func() { slave.signal(syscall.SIGCONT) })
 	case silentSlave:
