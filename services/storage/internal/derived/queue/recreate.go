@@ -10,8 +10,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
-// RecreatedAtLogOffset returns the log offset of the record with which the queue last began again at queue offset 0,
-// or else 0. The queue's records before that offset are those of a deleted topic, and have no units.
+// RecreatedAtLogOffset returns the log offset of the record with which the queue last began again at queue offset 0.
+// It returns 0 if the queue never began again. Earlier records belong to a deleted topic, and have no units in the queue.
 func (q *Queue) RecreatedAtLogOffset() int64 {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
