@@ -35,15 +35,16 @@ func Spec(version string) service.Spec[Config] {
 		},
 		Build: build,
 		Commands: slices.Concat(
-			commandsOf(storage.Spec(version), "", func(c *Config) *storage.Config { return &c.Storage }),
-			commandsOf(configsync.Spec(version), "-tables", func(c *Config) *configsync.Config { return &c.ConfigSync })),
+			commandsOf(func(c *Config) *storage.Config { return &c.Storage }, storage.Commands("broker")...),
+			commandsOf(func(c *Config) *configsync.Config { return &c.ConfigSync },
+				configsync.CheckCommand("broker", "check-tables"))),
 	}
 }
 
-func commandsOf[P any](spec service.Spec[P], suffix string, part func(*Config) *P) (all []service.Command[Config]) {
-	for _, c := range spec.Commands {
+func commandsOf[P any](part func(*Config) *P, commands ...service.Command[P]) (all []service.Command[Config]) {
+	for _, c := range commands {
 		all = append(all, service.Command[Config]{
-			Name: c.Name + suffix, Args: c.Args, Summary: c.Summary,
+			Name: c.Name, Args: c.Args, Summary: c.Summary,
 			Run: func(ctx context.Context, cfg *Config, args []string, out io.Writer) error {
 				return c.Run(ctx, part(cfg), args, out)
 			},

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -154,4 +155,18 @@ func TestGroupOfThreeFromOneFile(t *testing.T) {
 	}
 	all[0].kill()
 	testkit.Eventually(t, "a send after the loss of the master", func() bool { return all[1].send("later") == v2.Code_OK })
+}
+
+func TestCommandsShowNoUsageOfAnotherProgram(t *testing.T) {
+	t.Parallel()
+	for _, c := range Spec("").Commands {
+		err := c.Run(t.Context(), &Config{}, []string{"-wrong"}, io.Discard)
+		if err == nil {
+			t.Fatalf("%s accepts a wrong flag", c.Name)
+		}
+		_, usage, found := strings.Cut(err.Error(), "usage: ")
+		if found && !strings.HasPrefix(strings.TrimPrefix(usage, "broker [flags] "), c.Name+" ") {
+			t.Errorf("%s has the usage %s", c.Name, usage)
+		}
+	}
 }

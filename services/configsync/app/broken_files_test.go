@@ -119,7 +119,7 @@ func TestBothBroken(t *testing.T) {
 		}
 		ruin(damage)
 		var out bytes.Buffer
-		if err := runCheck(vfs.OS(), m.cfg.StorePathRootDir, nil, &out); err == nil || strings.Count(out.String(), "BROKEN") != 4 {
+		if err := runCheck(vfs.OS(), m.cfg.StorePathRootDir, false, &out); err == nil || strings.Count(out.String(), "BROKEN") != 4 {
 			t.Errorf("%s: check says %v: %s", what, err, out.String())
 		}
 		m.cfg.Peers, m.cfg.Epoch = nil, 1

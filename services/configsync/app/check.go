@@ -17,16 +17,19 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// checkCommand is `configsync check`: exit code 0 when the tables are complete, 1 when not, 2 when the command line is wrong or there is
-// no table.
-func checkCommand() service.Command[Config] {
+// CheckCommand returns the command that checks the tables of a stopped node, for a program that offers it by this name.
+func CheckCommand(program, name string) service.Command[Config] {
 	return service.Command[Config]{
-		Name: "check", Args: checkargs.Usage,
+		Name: name, Args: checkargs.Usage,
 		Summary: "Checks the topics, consumer groups and offsets of a stopped node or RocketMQ broker, and changes " +
 			"nothing. DIR is the data directory, by default the configured one. With -json, each finding is a line " +
 			"of JSON.",
 		Run: func(_ context.Context, c *Config, args []string, out io.Writer) error {
-			return runCheck(vfs.OS(), c.StorePathRootDir, args, out)
+			dir, asJSON, err := checkargs.ReadAs(program, name, checkUsage, c.StorePathRootDir, args, out)
+			if err != nil {
+				return err
+			}
+			return runCheck(vfs.OS(), dir, asJSON, out)
 		},
 	}
 }
@@ -41,12 +44,8 @@ const checkUsage = `Checks the tables in DIR (default: storePathRootDir) of a st
 -json writes one JSON object a line. Exit code: 0 complete; 1 broken; 2 the command line is wrong, or DIR holds no tables;
 3 they were not checked: the folder cannot be read, or has a form that the next start refuses.`
 
-// runCheck checks the folder that args name.
-func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
-	dir, asJSON, err := checkargs.Read("configsync", checkUsage, dir, args, out)
-	if err != nil {
-		return err
-	}
+// runCheck checks the tables in dir.
+func runCheck(fsys vfs.FS, dir string, asJSON bool, out io.Writer) error {
 	if info, err := fsys.Stat(dir); err != nil || !info.Dir {
 		return errdefs.Invalid("check", "%s is no folder that can be read", dir)
 	}

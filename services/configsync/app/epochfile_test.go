@@ -31,7 +31,7 @@ func TestPromisedEpochHoldsAfterRestart(t *testing.T) {
 		t.Errorf("after the restart: %v", st)
 	}
 	m.halt()
-	check := func() error { return runCheck(vfs.OS(), m.cfg.StorePathRootDir, nil, &bytes.Buffer{}) }
+	check := func() error { return runCheck(vfs.OS(), m.cfg.StorePathRootDir, false, &bytes.Buffer{}) }
 	if err := check(); err != nil {
 		t.Error(err)
 	}

@@ -47,7 +47,7 @@ func TestCheckSaysWhatTheNextStartDoes(t *testing.T) {
 			n.cfg.StorePathRootDir = dir
 			before := testkit.Tree(t, dir)
 			var out bytes.Buffer
-			if err := runCheck(n.fs, dir, nil, &out); errdefs.ReasonOf(err) != tc.check {
+			if err := runCheck(n.fs, dir, false, &out); errdefs.ReasonOf(err) != tc.check {
 				t.Errorf("check: %v\n%s", err, &out)
 			}
 			if !maps.Equal(before, testkit.Tree(t, dir)) {

@@ -14,7 +14,6 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
@@ -141,7 +140,7 @@ func TestWhatConfigHasAndIsNotObeyedIsNamed(t *testing.T) {
 	})
 	var text, lines bytes.Buffer
 	for out, args := range map[*bytes.Buffer][]string{&text: nil, &lines: {"-json"}} {
-		if err := runCheck(vfs.OS(), n.cfg.StorePathRootDir, args, out); err != nil {
+		if err := CheckCommand("configsync", "check").Run(t.Context(), n.cfg, args, out); err != nil {
 			t.Fatal(err)
 		}
 	}

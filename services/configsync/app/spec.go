@@ -19,6 +19,6 @@ func Spec(version string) service.Spec[Config] {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},
 		Build:    build,
-		Commands: []service.Command[Config]{checkCommand()},
+		Commands: []service.Command[Config]{CheckCommand("configsync", "check")},
 	}
 }

@@ -30,7 +30,7 @@ func adoptCommand() service.Command[Config] {
 
 func runAdopt(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
 	if len(args) > 0 {
-		return errdefs.Invalid("adopt", "takes no arguments; usage: storage [-config FILE] adopt")
+		return errdefs.Invalid("adopt", "takes no arguments; flags such as -config FILE go before the command")
 	}
 	dir, now := c.StorePathRootDir, statefile.BrokerGroup{Cluster: c.BrokerClusterName, Name: c.BrokerName}
 	was, err := statefile.ReassignFolder(fsys, dir, now)

@@ -25,7 +25,7 @@ import (
 )
 
 // checkCommand is `storage check`.
-func checkCommand() service.Command[Config] {
+func checkCommand(program string) service.Command[Config] {
 	return service.Command[Config]{
 		Name: "check", Args: checkargs.Usage,
 		Summary: "Checks the commit log and the queues of a stopped node or RocketMQ broker, and changes nothing. " +
@@ -33,7 +33,7 @@ func checkCommand() service.Command[Config] {
 			"The exit code is 0 if the data is sound, 1 if it is damaged, 2 for a wrong command line, and 3 if the " +
 			"directory is in use, cannot be read, or has a format that a start refuses.",
 		Run: func(ctx context.Context, c *Config, args []string, out io.Writer) error {
-			return runCheck(ctx, vfs.OS(), c, args, out, terminal(os.Stderr))
+			return runCheck(ctx, vfs.OS(), c, program, args, out, terminal(os.Stderr))
 		},
 	}
 }
@@ -47,8 +47,8 @@ const checkUsage = `Checks the log and the queues in DIR (default: storePathRoot
 not checked: a process uses the folder, it cannot be read, or it has a form that the next start refuses.`
 
 // runCheck checks the folder that args name. Progress goes to term unless that is nil.
-func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, term io.Writer) error {
-	dir, asJSON, err := checkargs.Read("storage", checkUsage, c.StorePathRootDir, args, out)
+func runCheck(ctx context.Context, fsys vfs.FS, c *Config, program string, args []string, out, term io.Writer) error {
+	dir, asJSON, err := checkargs.Read(program, checkUsage, c.StorePathRootDir, args, out)
 	if err != nil {
 		return err
 	}

@@ -108,7 +108,7 @@ func (n *node) check(args ...string) (string, error) {
 	var out strings.Builder
 	cfg := *n.cfg
 	testkit.Must(n.t, cfg.Validate())
-	err := runCheck(n.t.Context(), n.fs, &cfg, append(args, n.cfg.StorePathRootDir), &out, nil)
+	err := runCheck(n.t.Context(), n.fs, &cfg, "storage", append(args, n.cfg.StorePathRootDir), &out, nil)
 	return out.String(), err
 }
 

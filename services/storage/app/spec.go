@@ -19,8 +19,13 @@ func Spec(version string) service.Spec[Config] {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},
 		Build:    build,
-		Commands: []service.Command[Config]{checkCommand(), adoptCommand(), importCommand()},
+		Commands: Commands("storage"),
 	}
+}
+
+// Commands returns the commands for a stopped storage. Their usage lines name the program that offers them.
+func Commands(program string) []service.Command[Config] {
+	return []service.Command[Config]{checkCommand(program), adoptCommand(), importCommand()}
 }
 
 func derive(c *Config, d service.Deriver) error {
