@@ -46,7 +46,7 @@
 //
 // A node whose puts and reads bring nothing for about a second is asked for its status. If it is silent or cut off
 // from a group with ha.failover, and another node is master, these calls end as if the connection had broken. Without
-// ha.failover, the other node must have a later epoch, and a node that answers is asked again only after 30 seconds.
+// ha.failover, the other node must have a later epoch, and the client takes 5 to 10 seconds to follow it.
 //
 // Messages, results and statuses are the generated types of tandem.storage.v1: their comments say what each field means.
 //

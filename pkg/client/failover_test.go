@@ -29,9 +29,15 @@ func electing(t *testing.T, o clienttest.Options, silence time.Duration) *client
 // hangAtPut makes a node with ha.failover fall silent with the first put, its connections open.
 func hangAtPut(t *testing.T, n *clienttest.Storage) {
 	t.Helper()
+	hangAtPutWith(t, n, &storagev1.FailoverStatus{})
+}
+
+// hangAtPutWith is hangAtPut for a node that reports this failover status. Its result says whether the node hangs yet.
+func hangAtPutWith(t *testing.T, n *clienttest.Storage, failover *storagev1.FailoverStatus) *atomic.Bool {
+	t.Helper()
 	var hangs atomic.Bool
 	n.OnStatus(func(st *storagev1.StatusResponse) {
-		st.Failover = (&storagev1.FailoverStatus{})
+		st.Failover = failover
 		if hangs.Load() {
 			<-t.Context().Done()
 		}
@@ -41,6 +47,7 @@ func hangAtPut(t *testing.T, n *clienttest.Storage) {
 		<-t.Context().Done()
 		return 0, t.Context().Err()
 	})
+	return &hangs
 }
 
 func TestPutsLeaveAMasterThatHangs(t *testing.T) {
@@ -94,7 +101,7 @@ func TestPutsLeaveASilentSiteForItsPromotedStandby(t *testing.T) {
 func TestPutsLeaveASilentMasterForASlaveThatWasPromotedByHand(t *testing.T) {
 	t.Parallel()
 	old, promoted := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{Epoch: 2})
-	hangAtPut(t, old)
+	hangAtPutWith(t, old, nil)
 	p := dial(t, client.Options{Timeout: time.Minute}, old, promoted).Producer(client.ProducerOptions{})
 	ctx := within(t, 20*time.Second)
 	if _, err := p.Put(ctx, message(1)); !errors.Is(err, client.ErrOutcomeUnknown) {
@@ -120,13 +127,13 @@ func putsStayInEpoch2(t *testing.T, otherEpoch int64, otherSite *storagev1.SiteS
 	t.Helper()
 	master := clienttest.Start(t, clienttest.Options{Epoch: 2})
 	other := clienttest.Start(t, clienttest.Options{Epoch: otherEpoch})
-	hangAtPut(t, master)
+	hangs := hangAtPutWith(t, master, nil)
 	ctx, cancel := context.WithCancel(within(t, time.Minute))
 	defer cancel()
 	var questions atomic.Int32
 	other.OnStatus(func(st *storagev1.StatusResponse) {
 		st.Site = otherSite
-		if questions.Add(1) == 3 { // The first survey and one whole search are over.
+		if hangs.Load() && questions.Add(1) == 3 { // A whole search is over, even if the first survey came late.
 			cancel()
 		}
 	})

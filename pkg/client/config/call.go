@@ -75,6 +75,9 @@ func (c *Client) change(ctx context.Context, again bool, f call) error {
 		verdict := attempt.Judge(err, attempt.HasLeft(&to))
 		maybe = maybe || verdict == attempt.Unknown
 		timedOut := again && ctx.Err() == nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded // of this try only
+		if verdict == attempt.Unknown && !again && elsewhere(err) {
+			c.set.Moved("") // The next call searches, as this master may stay silent.
+		}
 		if verdict == attempt.NotStored && !timedOut || verdict == attempt.Unknown && !again {
 			break
 		}

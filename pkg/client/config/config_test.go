@@ -236,6 +236,26 @@ func TestLostAnswerIsReported(t *testing.T) {
 	}
 }
 
+func TestAChangeThatIsSentOnceLeavesASilentMasterBehind(t *testing.T) {
+	g := configtest.Start(t, 2)
+	c := dial(t, g, config.Options{})
+	_, err := c.FindMaster(t.Context())
+	testkit.Must(t, err)
+	g.AfterCall(func(_ *configtest.Node, method string) error {
+		if method == "CreateTopic" {
+			return context.DeadlineExceeded
+		}
+		return nil
+	})
+	if _, err := c.Topics().Create(t.Context(), &config.Topic{Name: "t"}, nil); !errors.Is(err, config.ErrOutcomeUnknown) {
+		t.Fatalf("the change without an answer: %v", err)
+	}
+	g.Lead(1)
+	if _, err := c.Offsets().Commit(t.Context(), offset(1), false); err != nil || g.Nodes[0].Calls("Commit") > 0 {
+		t.Errorf("the next change: %v after %d calls to the old master", err, g.Nodes[0].Calls("Commit"))
+	}
+}
+
 func TestReads(t *testing.T) {
 	g := configtest.Start(t, 2)
 	g.Lead(1)

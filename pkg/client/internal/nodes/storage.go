@@ -29,7 +29,7 @@ const (
 	// checkTimeout bounds the question to a silent node whether it is there; while it is, it is asked that often.
 	checkTimeout = time.Second
 	// checkRarely is how often a silent node without ha.failover is asked.
-	checkRarely = 30 * time.Second
+	checkRarely = 5 * time.Second
 )
 
 // Storages are the storages of one broker.
@@ -138,8 +138,12 @@ func (s Storages) leftBehind(addr string, broken bool) (is bool, next time.Durat
 	}
 	best, replies := s.search(context.Background())
 	for _, r := range replies {
-		if best != nil && r.Node == best && best.Addr != addr &&
-			(outranksSilentNodes(r.Status) || s.isSuperseded(addr, r.Status)) {
+		if best == nil || r.Node != best || best.Addr == addr {
+			continue
+		}
+		// The node at addr may only serve reads, so the node that takes puts must not be newer than best either.
+		mayTakePuts := best.Addr == s.Chosen() || s.isSuperseded(s.Chosen(), r.Status)
+		if outranksSilentNodes(r.Status) || mayTakePuts && s.isSuperseded(addr, r.Status) {
 			s.Moved(best.Addr)
 			return true, watchEvery
 		}
