@@ -105,7 +105,8 @@ func (s *stage) measure(from step, to time.Time) (rows []row) {
 	producers := s.load.Producers(from.began, to)
 	var lostPulls map[string]bool
 	if !s.killed.IsZero() {
-		lostPulls = groupsWithLostPulls(string(must.Get(os.ReadFile(filepath.Join(s.Dir, classicJavaLog)))), s.killed)
+		log := must.Get(os.ReadFile(filepath.Join(s.Dir, classicJavaLog)))
+		lostPulls = groupsWithLostPulls(string(log), s.nodes[0].IP, s.killed)
 	}
 	for _, family := range s.families() {
 		total := func(ordered bool) sends {

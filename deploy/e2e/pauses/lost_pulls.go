@@ -17,26 +17,30 @@ const (
 
 var (
 	timedOutRequest = regexp.MustCompile(`remove timeout request, .*beginTimestamp=(\d+)`)
-	timedOutPull    = regexp.MustCompile(`execute the pull request exception, group=([^,]+),.*\n\S+RemotingTimeoutException`)
+	timedOutPull    = regexp.MustCompile(`pull request exception, group=([^,]+),.*\n\S+RemotingTimeoutException.*/([\d.]+):`)
 )
 
 // groupsWithLostPulls returns the consumer groups whose classic Java clients have waited for pulls to a killed broker.
 // The client forgets to fail these pulls if it reconnects before it has handled the reset of the old connection, so no
 // server can shorten the wait. The manual states that in concepts/failover.md, "What clients notice".
 //
-// If a request that began after the kill has timed out too, a living broker has not answered, and no group is excused.
-func groupsWithLostPulls(log string, killed time.Time) map[string]bool {
+// No group is excused if a request has timed out that was not under way at the kill, or a pull to another broker.
+func groupsWithLostPulls(log, killedIP string, killed time.Time) map[string]bool {
 	requests := timedOutRequest.FindAllStringSubmatch(log, -1)
 	if len(requests) == 0 {
 		return nil
 	}
 	for _, request := range requests {
-		if must.Get(strconv.ParseInt(request[1], 10, 64)) > killed.UnixMilli() {
+		began := time.UnixMilli(must.Get(strconv.ParseInt(request[1], 10, 64)))
+		if began.After(killed) || killed.Sub(began) > pullTimeout {
 			return nil
 		}
 	}
 	groups := map[string]bool{}
 	for _, pull := range timedOutPull.FindAllStringSubmatch(log, -1) {
+		if pull[2] != killedIP {
+			return nil
+		}
 		groups[pull[1]] = true
 	}
 	return groups
