@@ -18,7 +18,8 @@ var (
 			WithRemedy("put the files of the right log into commitlog/, or link its folder there; where this log is the right one, move consumequeue/ away: the queues are built anew")
 	// ErrLogIncomplete: files of the log are missing. Its first ones may be: they were removed by age.
 	ErrLogIncomplete = refusal("LOG_INCOMPLETE", "commitlog/ has only a part of the log: a copy that is not complete, or a broker that spread it over several folders (storePathCommitLog with more than one path)").
-				WithRemedy("bring all its files into commitlog/; where the others are lost, `storage adopt` makes this node open what is left")
+				WithRemedy("bring all its files into commitlog/; where the others are lost, " +
+			"`storage adopt` or `broker adopt` makes this node open what is left")
 	// ErrNewerFormat: records that no known version of RocketMQ writes.
 	ErrNewerFormat = refusal("NEWER_FORMAT", "the log has records of a format that this version of Tandem does not know").
 			WithRemedy("use a newer version of Tandem, or leave the folder to the broker that wrote it")
@@ -34,7 +35,7 @@ var (
 	// ErrQueuesInRocksDB: storeType=defaultRocksDB.
 	ErrQueuesInRocksDB = refusal("QUEUES_IN_ROCKSDB", "the broker keeps its queues in RocksDB (storeType=defaultRocksDB)").
 				WithRemedy("have the broker write files: export its tables with `mqadmin rocksDBConfigToJson`, stop it, move consumequeue/ away, set storeType=default and start it once; " +
-			"or, where RocketMQ will not have the folder back, `storage adopt`")
+			"or, where RocketMQ will not have the folder back, `storage adopt` or `broker adopt`")
 	// ErrTablesInRocksDB: the JSON files are missing or of an earlier time.
 	ErrTablesInRocksDB = refusal("TABLES_IN_ROCKSDB", "the broker keeps topics, groups and offsets in RocksDB; JSON files beside it are of an earlier time").
 				WithRemedy("export each table into its file in config/ with `mqadmin rocksDBConfigToJson -p STORE/config -t topics -e STORE/config/topics.json` " +

@@ -12,7 +12,8 @@ import (
 
 // ErrOtherBroker says that a folder does not belong to the configured broker. Metadata: the names of both.
 var ErrOtherBroker = errdefs.New(errdefs.FailedPrecondition, "OTHER_BROKER", "the folder is that of another broker").
-	WithRemedy("where storePathRootDir, brokerClusterName or brokerName is wrong, set it right; where the broker was renamed, run `storage adopt` with this configuration once, on each of its nodes")
+	WithRemedy("where storePathRootDir, brokerClusterName or brokerName is wrong, set it right; where the broker was renamed, run " +
+		"`storage adopt` or `broker adopt` with this configuration once, on each of its nodes")
 
 // BrokerGroup names a broker group, whose nodes have one log. The zero value is none.
 type BrokerGroup struct{ Cluster, Name string }
