@@ -81,8 +81,10 @@ func (s *session) recordTaskResult(t taskKind, err error) {
 	was := s.failures[t]
 	if e == nil {
 		s.failures[t] = failure{}
-		if f := &s.failures[taskExpire]; was.err != nil && f.err != nil && f.err.Reason == was.err.Reason {
-			*f = failure{} // The bucket is back, and expiry may not try for an hour.
+		for _, rare := range []taskKind{taskExpire, taskParents} {
+			if f := &s.failures[rare]; was.err != nil && f.err != nil && f.err.Reason == was.err.Reason {
+				*f = failure{} // The bucket is back, and this task may not try again for many minutes.
+			}
 		}
 		if was.logged && !slices.ContainsFunc(s.failures[:], func(f failure) bool { return f.err != nil }) {
 			s.opts.Log.Info("the archive works again")
