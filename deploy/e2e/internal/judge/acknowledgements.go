@@ -46,11 +46,24 @@ func (h *History) mustKnowAck(first, again *Delivery) bool {
 	if reset || !again.received.After(acked) || h.atRisk(broker, m.sent, acked.Add(saveTime)) {
 		return false
 	}
-	if expiry := h.expiryOf(first.record()); expiry != nil && expiry.forfeited && expiry.Stored.Before(again.received) {
-		return false // The promoted log has the lite topic again, and the expiry has removed its offsets.
+	if expiry := h.expiryOf(first.record()); expiry != nil && h.isLost(expiry) && expiry.Stored.Before(again.received) {
+		// The promoted log has the lite topic again, and the expiry has removed its offsets. In known-limits.md, see
+		// "You promote a node that has not copied a lite topic's expiry".
+		return false
 	}
 	return ackKept(h.states[broker], acked, again.received) ||
 		again.received.Sub(acked) > saveTime && h.calm(broker, period{acked, acked.Add(saveTime)}) && h.movesOffset(first)
+}
+
+// isLost reports whether a record is forfeited, or all nodes have truncated it. A promotion without force forfeits
+// nothing, but it can truncate records that were never confirmed.
+func (h *History) isLost(r *seenRecord) bool {
+	for _, end := range h.logsOf(r.broker).ends {
+		if !r.forfeited && (r.kept || len(r.beyond(end)) == 0) {
+			return false
+		}
+	}
+	return true
 }
 
 // movesOffset reports whether no earlier message of the queue was unfinished at an acknowledgement. Only then is it a

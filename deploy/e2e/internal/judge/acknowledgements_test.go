@@ -3,7 +3,7 @@ package judge
 import "testing"
 
 func TestOnlyALostExpiryLetsALiteTopicComeAgain(t *testing.T) {
-	comesAgain := func(winner string) func(story) {
+	comesAgain := func(change func(story)) func(story) {
 		return func(s story) {
 			s.pass(1, complete)
 			s.send(lite1)
@@ -11,12 +11,18 @@ func TestOnlyALostExpiryLetsALiteTopicComeAgain(t *testing.T) {
 			s.follow("b", "a")
 			s.pass(70, complete)
 			s.expire()
-			s.prevail(winner)
+			change(s)
 			s.pass(1, complete)
 			s.consume(lite1.ID)
 			s.pass(1, complete)
 		}
 	}
-	tell(t, AckUndone, map[string]func(story){"the winner has the expiry": comesAgain("a")})
-	tell(t, "", map[string]func(story){"the winner lacks it": comesAgain("b")})
+	tell(t, AckUndone, map[string]func(story){
+		"the winner has the expiry": comesAgain(func(s story) { s.prevail("a") }),
+		"only a slave lacks it":     comesAgain(func(story) {}),
+	})
+	tell(t, "", map[string]func(story){
+		"the winner lacks it":                        comesAgain(func(s story) { s.prevail("b") }),
+		"a promotion without force has truncated it": comesAgain(func(s story) { s.follow("a", "b") }),
+	})
 }
