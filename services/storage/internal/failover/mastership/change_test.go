@@ -143,6 +143,7 @@ func TestWaitingPutsEndInAPlannedChange(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- acked.Wait(t.Context(), 10) }()
 		c.nodes[2].promote(false)
+		wait(0) // The goroutine may not have run since its wait ended.
 		select {
 		case err := <-ended:
 			if err != nil {
