@@ -55,15 +55,18 @@ func (h *History) mustKnowAck(first, again *Delivery) bool {
 		again.received.Sub(acked) > saveTime && h.calm(broker, period{acked, acked.Add(saveTime)}) && h.movesOffset(first)
 }
 
-// isLost reports whether a record is forfeited, or all nodes have truncated it. A promotion without force forfeits
-// nothing, but it can truncate records that were never confirmed.
+// isLost reports whether a record is forfeited, or some node has never had it and the others have truncated it.
+// A promotion without force forfeits nothing, but it can truncate records that were never confirmed.
 func (h *History) isLost(r *seenRecord) bool {
+	if r.forfeited || r.kept {
+		return r.forfeited
+	}
 	for _, end := range h.logsOf(r.broker).ends {
-		if !r.forfeited && (r.kept || len(r.beyond(end)) == 0) {
+		if len(r.beyond(end)) == 0 {
 			return false
 		}
 	}
-	return true
+	return len(r.truncatedBy) < len(h.logsOf(r.broker).ends)
 }
 
 // movesOffset reports whether no earlier message of the queue was unfinished at an acknowledgement. Only then is it a

@@ -20,6 +20,12 @@ func TestOnlyALostExpiryLetsALiteTopicComeAgain(t *testing.T) {
 	tell(t, AckUndone, map[string]func(story){
 		"the winner has the expiry": comesAgain(func(s story) { s.prevail("a") }),
 		"only a slave lacks it":     comesAgain(func(story) {}),
+		"all nodes have had it": comesAgain(func(s story) {
+			before := []Record{s.logsOf(broker).ends["b"].Record}
+			s.follow("b", "a")
+			s.SeeLog(broker, "a", 0, before)
+			s.follow("b", "a")
+		}),
 	})
 	tell(t, "", map[string]func(story){
 		"the winner lacks it":                        comesAgain(func(s story) { s.prevail("b") }),

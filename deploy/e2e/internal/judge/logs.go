@@ -47,6 +47,8 @@ type seenRecord struct {
 	before *seenRecord // nil: it is the first one that is known
 	// destroyedAt names the nodes whose copy a fault has destroyed in the present episode.
 	destroyedAt []string
+	// truncatedBy names the nodes that have had the record, and have given it up.
+	truncatedBy []string
 	// forfeited says that the manual lets the record be lost.
 	forfeited bool
 	// unguarded says that the offsets of its group may outlast it, if it is a retry.
@@ -180,7 +182,10 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 			r.forfeited = false
 		}
 	}
-	if len(l.ends[node].beyond(end)) > 0 {
+	if givenUp := l.ends[node].beyond(end); len(givenUp) > 0 {
+		for _, r := range givenUp {
+			r.truncatedBy = append(r.truncatedBy, node)
+		}
 		l.truncated = append(l.truncated, truncatedLog{node, l.ends[node], time.Now()})
 	}
 	l.ends[node] = end
