@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 )
 
-// segment is what one Write has sent. Without data it is the end of the stream.
+// segment is bytes that arrive together. Without data it is the end of the stream.
 type segment struct {
 	arrives time.Time
 	data    []byte
@@ -34,6 +34,10 @@ type conn struct {
 	closed          bool
 	ended           bool // it sends nothing more
 	unanswered      bool // it has sent something to a host without power
+
+	sentInTurn int           // bytes
+	nextTurn   time.Time     // when the link's buffer has room for it again
+	writeWaits chan struct{} // is closed when the Write that waits for its turn goes on; nil: none waits
 }
 
 func (c *conn) host() *Host { return c.owner.host }
@@ -150,23 +154,33 @@ func (c *conn) failWrite(err error) error {
 }
 
 // Write implements net.Conn.
-func (c *conn) Write(b []byte) (int, error) {
+func (c *conn) Write(b []byte) (n int, _ error) {
 	defer c.lock()()
-	switch {
-	case c.closed:
-		return 0, c.failWrite(net.ErrClosed)
-	case passed(c.writeBy):
-		return 0, c.failWrite(os.ErrDeadlineExceeded)
-	case c.ended || c.isReset():
-		return 0, c.failWrite(os.NewSyscallError("write", syscall.EPIPE))
-	case c.peer.host().off:
-		c.unanswered = true
-	case c.peer.closed:
-		c.reset(c.peer.host().arrival(c.host()))
-	case len(b) > 0:
-		c.send(slices.Clone(b))
+	c.awaitOtherWrites()
+	for {
+		switch {
+		case c.closed:
+			return n, c.failWrite(net.ErrClosed)
+		case passed(c.writeBy):
+			return n, c.failWrite(os.ErrDeadlineExceeded)
+		case c.ended || c.isReset():
+			return n, c.failWrite(os.NewSyscallError("write", syscall.EPIPE))
+		case c.peer.host().off:
+			c.unanswered, n = true, len(b)
+		case c.peer.closed:
+			c.reset(c.peer.host().arrival(c.host()).Add(c.link().RoundTrip / 2))
+			n = len(b)
+		case !c.nextTurn.IsZero() && !passed(c.nextTurn):
+			c.awaitTurn()
+		case n < len(b):
+			size := c.occupyLink(len(b) - n)
+			c.send(slices.Clone(b[n : n+size]))
+			n += size
+		}
+		if n == len(b) {
+			return n, nil
+		}
 	}
-	return len(b), nil
 }
 
 func (c *conn) send(data []byte) {

@@ -4,8 +4,11 @@
 // it holds bytes back and loses none, as TCP sends them again. The end of a process closes its connections. A loss of
 // power closes them in silence: their peers get a reset only when the host is back.
 //
+// A Path gives two hosts a round trip, which a dial takes too, and a rate. Their connections share the rate and a
+// buffer, and take turns when that is full.
+//
 // Addresses are from 192.0.2.0/24, the range for documentation. None is ever given to the kernel.
 //
-// What this package does not do: it limits no rate, so a Write never waits. It resolves no names. A connection does
-// not time out by itself, and takes one Read at a time.
+// What this package does not do: it has no windows, so a Write waits neither for a reader nor for a cut link. It
+// resolves no names. A connection does not time out by itself, and takes one Read at a time.
 package simnet

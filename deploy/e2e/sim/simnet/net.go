@@ -37,8 +37,12 @@ type Host struct {
 	slowPorts map[uint16]time.Duration
 }
 
-// link counts its faults, as they may overlap.
+// link is one direction of a path. It counts its faults, as they may overlap.
 type link struct {
+	Path
+	idleAt  time.Time // when its buffer is empty
+	carried int       // bytes
+
 	cuts, rejects int
 	delay         time.Duration // the longest further delay
 }
@@ -94,7 +98,10 @@ func (h *Host) harm(to *Host, by link) (heal func()) {
 	add := func(sign int) {
 		h.net.change(func() {
 			l := h.links[to]
-			h.links[to] = link{l.cuts + sign*by.cuts, l.rejects + sign*by.rejects, l.delay + time.Duration(sign)*by.delay}
+			l.cuts += sign * by.cuts
+			l.rejects += sign * by.rejects
+			l.delay += time.Duration(sign) * by.delay
+			h.links[to] = l
 		})
 	}
 	add(1)
@@ -105,7 +112,8 @@ func (h *Host) reaches(to *Host) bool { return h.links[to].cuts == 0 }
 
 // arrival returns when something arrives that h sends now.
 func (h *Host) arrival(to *Host) time.Time {
-	return time.Now().Add(latency + rand.N(2*latency+h.links[to].delay))
+	l := h.links[to]
+	return time.Now().Add(l.queued() + l.RoundTrip/2 + latency + rand.N(2*latency+l.delay))
 }
 
 // Reset resets the connections of h to another host at both ends, as a firewall does. Unread bytes are lost.

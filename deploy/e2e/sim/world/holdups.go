@@ -58,6 +58,12 @@ func (p *process) holdUp(onceIn uint64) {
 	}
 }
 
+// SetSyncTime makes each sync on the machine's disks take that long, on top of Options.DiskSync. That is no fault.
+func (m *Machine) SetSyncTime(d time.Duration) {
+	defer m.w.lock()()
+	m.syncTime = d
+}
+
 // SlowDisk makes each sync take up to that much longer, until mend is called.
 func (s *Service) SlowDisk(most time.Duration) (mend func()) {
 	change := func(by time.Duration) {
@@ -86,7 +92,7 @@ func (s *Service) HangDisk() (mend func()) {
 func (p *process) awaitDisk(kind memfs.Kind) {
 	s := p.service
 	unlock := s.machine.w.lock()
-	now := s.holdUps
+	now, syncTime := s.holdUps, s.machine.syncTime
 	p.mayStopLate = p.mayStopLate || now.hangs > 0 || now.slowSync > 0
 	unlock()
 	if now.hangs > 0 {
@@ -96,8 +102,11 @@ func (p *process) awaitDisk(kind memfs.Kind) {
 		}
 	}
 	if most := s.machine.w.DiskSync + now.slowSync; most > 0 && isSync(kind) {
+		syncTime += rand.N(most)
+	}
+	if syncTime > 0 && isSync(kind) {
 		select {
-		case <-time.After(rand.N(most)):
+		case <-time.After(syncTime):
 		case <-p.gone:
 		}
 	}

@@ -28,6 +28,8 @@ type Machine struct {
 	withoutArchive bool
 	// clockError is how far its wall clock is ahead.
 	clockError time.Duration
+	// syncTime is the least time of a sync on its disks.
+	syncTime time.Duration
 	// alias is another machine's address that leads to this machine when its own processes dial it. It may be zero.
 	alias netip.Addr
 	// stale is the former address to which its name still leads. It is zero while the name is correct.
