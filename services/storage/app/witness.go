@@ -76,8 +76,14 @@ func (a *app) openWitness() (err error) {
 	if !a.cfg.WitnessOnly() {
 		o.BrokerName = a.cfg.BrokerName
 	}
-	a.witness, err = witness.Open(o)
-	return err
+	if a.witness, err = witness.Open(o); err != nil {
+		return err
+	}
+	a.env.Defer("witness", func(error) error {
+		a.witness.Close()
+		return nil
+	})
+	return nil
 }
 
 // buildWitness makes a process that is only a witness.

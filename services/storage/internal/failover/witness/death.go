@@ -9,27 +9,53 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// masterProbeInterval is the pause between two calls of probeMasterIfDue.
-const masterProbeInterval = 10 * time.Second
+// probeInterval is how often probeIfDue asks a node, and how long it waits for the answer.
+const probeInterval = 10 * time.Second
 
-// probeMasterIfDue asks again at the address of a master that did not answer there at its first call, as when the
-// name of a new container did not resolve yet. A later probe needs the IP address.
-func (k *Service) probeMasterIfDue(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
-	if !r.IsServingMaster || r.Action != epoch.WitnessRead || r.ProcessID == 0 ||
-		p.cloneChecker.CheckWithoutProbe(callerOf(r)) == clonecheck.Listed {
+// probeIfDue asks again at the address of a node that has not answered there, as when its name did not resolve yet.
+// The probe for a death needs the IP address. The node's call does not wait, since a lookup and a new connection to a
+// distant node can take longer than that call has.
+func (k *Service) probeIfDue(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
+	if r.ProcessID == 0 || p.cloneChecker.CheckWithoutProbe(callerOf(r)) == clonecheck.Listed {
 		return
 	}
 	k.mu.Lock()
-	due := time.Since(p.masterProbedAt) >= masterProbeInterval
-	if due {
-		p.masterProbedAt = time.Now()
+	defer k.mu.Unlock()
+	last := &p.slaveProbe
+	if r.IsServingMaster {
+		last = &p.masterProbe
 	}
-	k.mu.Unlock()
-	if due {
-		ctx, cancel := context.WithTimeout(tracing.Untraced(ctx),
-			epoch.ElectorConfig{Timeout: r.Timeout}.HeartbeatInterval())
+	if k.closed || time.Since(last.began) < probeInterval {
+		return
+	}
+	ctx, cancel := context.WithTimeout(tracing.Untraced(context.WithoutCancel(ctx)), probeInterval)
+	*last = backgroundProbe{time.Now(), cancel}
+	k.probes.Go(func() {
 		defer cancel()
-		_, _ = k.identifyNodeAt(ctx, r.BrokerName, r.Address) // Without an answer, a crash of this master counts as a silence.
+		asked := p.cloneChecker.NextProbeSeq()
+		state, err := k.identifyNodeAt(ctx, r.BrokerName, r.Address)
+		p.cloneChecker.ObserveProbe(r.Address, asked, state, err)
+	})
+}
+
+// backgroundProbe is the last probe that probeIfDue has begun. The zero value stands for none.
+type backgroundProbe struct {
+	began  time.Time
+	cancel context.CancelFunc
+}
+
+// Close ends the probes that have outlived their calls.
+func (k *Service) Close() {
+	defer k.probes.Wait()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.closed = true
+	for _, p := range k.pairs {
+		for _, probe := range []backgroundProbe{p.masterProbe, p.slaveProbe} {
+			if probe.cancel != nil {
+				probe.cancel()
+			}
+		}
 	}
 }
 

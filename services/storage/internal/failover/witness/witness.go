@@ -71,8 +71,10 @@ type Service struct {
 	startedAt time.Time
 	processID uint64 // a random number, which a copy of this witness does not have
 
-	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
-	pairs map[string]*servedPair
+	mu     sync.Mutex // guards closed, pairs and each Pair in it; never held while waiting for the disk
+	pairs  map[string]*servedPair
+	closed bool
+	probes sync.WaitGroup
 
 	diskProbeLock syncx.Lock // guards the time and the result of the last probe
 	diskProbedAt  time.Time
@@ -88,10 +90,11 @@ type Pair struct {
 
 type servedPair struct {
 	Pair
-	cloneChecker   *clonecheck.Registry
-	lock           syncx.Lock     // held while a call uses decider and the file
-	decider        *epoch.Witness // nil until the file is read
-	masterProbedAt time.Time      // when probeMasterIfDue has last asked; Service.mu guards it
+	cloneChecker *clonecheck.Registry
+	lock         syncx.Lock     // held while a call uses decider and the file
+	decider      *epoch.Witness // nil until the file is read
+
+	masterProbe, slaveProbe backgroundProbe // Service.mu guards them.
 }
 
 // Open reads the records in the folder. It writes nothing.
@@ -168,7 +171,7 @@ func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.
 	if err := p.checkNotClone(ctx, r); err != nil {
 		return a, err
 	}
-	k.probeMasterIfDue(ctx, p, r)
+	k.probeIfDue(ctx, p, r)
 	died := k.confirmMasterDeath(ctx, p, r)
 	if p.lock.Acquire(ctx) != nil {
 		return a, context.Cause(ctx)
@@ -214,11 +217,11 @@ func callerOf(r epoch.WitnessRequest) clonecheck.Caller {
 
 // checkNotClone keeps a copy of a node's machine from being elected, and from passing for the serving master.
 func (p *servedPair) checkNotClone(ctx context.Context, r epoch.WitnessRequest) error {
-	c := callerOf(r)
+	c, timeout := callerOf(r), r.Timeout/4 // A call on a new connection with TLS takes four round trips.
 	if r.Action == epoch.WitnessElect && !r.ReachedByPeer {
-		return p.cloneChecker.Admit(c, p.cloneChecker.Check(ctx, c, r.Timeout/4), true)
+		return p.cloneChecker.Admit(c, p.cloneChecker.Check(ctx, c, timeout), true)
 	}
-	return p.cloneChecker.Admit(c, p.cloneChecker.CheckAllowingAbsent(ctx, c, r.Timeout/8), false)
+	return p.cloneChecker.Admit(c, p.cloneChecker.CheckAllowingAbsent(ctx, c, timeout), false)
 }
 
 // validateRequest validates a request without looking at the pair's record.
