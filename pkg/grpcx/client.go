@@ -60,9 +60,6 @@ func (o ClientOptions) orDefault() ClientOptions {
 	o.MinBackoff = cmp.Or(o.MinBackoff, minBackoff)
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, maxBackoff)
 	o.ConnectTimeout = cmp.Or(o.ConnectTimeout, connectTimeout)
-	if n := o.Network; n != nil && o.Dial == nil {
-		o.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return n.Dial(ctx, "tcp", addr) }
-	}
 	return o
 }
 
@@ -71,7 +68,7 @@ func (o ClientOptions) orDefault() ClientOptions {
 type Dialer struct {
 	opts    []grpc.DialOption
 	network *network.Network
-	dial    func(ctx context.Context, addr string) (net.Conn, error) // nil: the system connects
+	dial    func(ctx context.Context, addr string) (net.Conn, error) // nil: the network connects
 }
 
 // NewDialer makes a dialer. It fails with ErrTLSFiles, or a field error, when the TLS settings cannot be used.
@@ -127,6 +124,10 @@ func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc
 	}
 	if o.Dial != nil {
 		opts = append(opts, grpc.WithContextDialer(o.Dial))
+	} else if o.Network != nil {
+		opts = append(opts, grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			return o.Network.Dial(ctx, "tcp", addr)
+		}))
 	}
 	return opts
 }
@@ -142,6 +143,9 @@ func (d *Dialer) Dial(addr string) (*grpc.ClientConn, error) {
 		}
 		target = passthrough + addr
 		opts = append(slices.Clip(opts), grpc.WithContextDialer(watch.connect))
+		if d.dial == nil {
+			opts = append(opts, grpc.WithResolvers(afterFirstLookup{d.network, addr}))
+		}
 	}
 	conn, err := grpc.NewClient(target, opts...)
 	if err != nil {
@@ -207,13 +211,18 @@ func clientError(err error, cc *grpc.ClientConn, o ClientOptions, connected bool
 		return err
 	}
 	err = FromStatus(err)
+	addr, isHostPort := strings.CutPrefix(cc.Target(), passthrough)
+	if e := errdefs.As(err); e != nil && e.Class == errdefs.DeadlineExceeded && !connected && isHostPort && o.Dial == nil {
+		if slow := pendingLookup(o.Network, addr); slow != nil {
+			return e.WithMsg("dial tcp: %v", slow).WithRemedy(dnsRemedy).With("address", addr)
+		}
+	}
 	if e := errdefs.As(err); e != nil && e.Reason == ReasonUnreachable && e.Meta["address"] == "" {
 		if connected {
 			e = e.WithRemedy("the server has stopped or crashed, or the network has failed: see the server's log")
 		} else if r := connectionRemedy(e.Msg, o.TLS); r != "" {
 			e = e.WithRemedy("%s", r)
 		}
-		addr := strings.TrimPrefix(cc.Target(), passthrough)
 		return e.WithMsg("%s", strings.Replace(e.Msg, noAnswer, fmt.Sprintf("%s from %s within %v", noAnswer, addr, o.ConnectTimeout), 1)).With("address", addr)
 	}
 	return err

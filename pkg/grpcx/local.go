@@ -74,9 +74,7 @@ func (d *Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	if d.dial != nil {
 		return d.dial(ctx, addr)
 	}
-	// Like gRPC's own dialer, this one leaves the timing of TCP's keepalive to the system.
-	system := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: -1, Interval: -1, Count: -1}}
-	return system.DialContext(ctx, "tcp", addr)
+	return d.network.Dial(ctx, "tcp", addr)
 }
 
 // plainLocally are credentials that skip their handshake on a connection in memory, whose bytes never leave the

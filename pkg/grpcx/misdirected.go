@@ -2,6 +2,7 @@ package grpcx
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -112,22 +113,20 @@ func (w *nameWatch) awaitMisdirection(ctx context.Context, addr string, reached 
 func (d *Dialer) leadsElsewhere(ctx context.Context, addr string, reached *net.TCPAddr) bool {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	if d.dial != nil { // It resolves names in its own way, which only a connection shows.
-		socket, err := d.dial(ctx, addr)
-		if err != nil {
-			return false
+	if d.dial == nil {
+		host, _, _ := net.SplitHostPort(addr) // Dial has checked it.
+		if found, err := d.network.LookUp(ctx, host); !errors.Is(err, errors.ErrUnsupported) {
+			ip := reached.AddrPort().Addr().Unmap()
+			// A lookup of both IP versions succeeds even if one of them fails.
+			found = slices.DeleteFunc(found, func(other netip.Addr) bool { return other.Is4() != ip.Is4() })
+			_, notIP := netip.ParseAddr(host)
+			return notIP != nil && len(found) > 0 && !slices.Contains(found, ip)
 		}
-		defer func() { _ = socket.Close() }() // Nothing was sent.
-		return socket.RemoteAddr().String() != reached.String()
 	}
-	host, _, _ := net.SplitHostPort(addr) // Dial has checked it.
-	if _, err := netip.ParseAddr(host); err == nil {
+	socket, err := d.connect(ctx, addr) // These sockets resolve names in their own way, which only a connection shows.
+	if err != nil {
 		return false
 	}
-	family := "ip6" // A lookup of both families succeeds even if one of them fails.
-	if reached.IP.To4() != nil {
-		family = "ip4"
-	}
-	found, err := net.DefaultResolver.LookupIP(ctx, family, host)
-	return err == nil && !slices.ContainsFunc(found, reached.IP.Equal)
+	defer func() { _ = socket.Close() }() // Nothing was sent.
+	return socket.RemoteAddr().String() != reached.String()
 }

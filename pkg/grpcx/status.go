@@ -295,6 +295,7 @@ func connectionRemedy(s string, t TLS) string {
 	for _, r := range []struct{ text, remedy string }{
 		{"connection refused", "check the address and that the service runs"},
 		{"no such host", "check the host's name"},
+		{"DNS has ", dnsRemedy},
 		{"does not look like a TLS handshake", "the server speaks plain text: drop the TLS settings here or set them there"},
 		{"certificate required", missing},
 		// A server of TLS 1.3 that misses the client's certificate may have hung up before its alert is read.

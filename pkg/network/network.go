@@ -3,10 +3,13 @@ package network
 import (
 	"context"
 	"net"
+	"net/netip"
 	"sync"
 )
 
 // Sockets make the listeners and connections of a process. Both methods may be called concurrently.
+//
+// Sockets that also have net.Resolver's method LookupNetIP leave host names to the Network, and dial only IP addresses.
 type Sockets interface {
 	// Listen listens on a TCP address.
 	Listen(addr string) (net.Listener, error)
@@ -18,17 +21,21 @@ type Sockets interface {
 type Network struct {
 	sockets Sockets
 	nodes   Registry
+	names   nameTable
 }
 
 // system is what a nil *Network stands for.
-var system = Network{sockets: systemSockets{}}
+var system = New(systemSockets{})
 
 // New returns the network of a process that has these sockets, and in which no service runs yet.
-func New(s Sockets) *Network { return &Network{sockets: s} }
+func New(s Sockets) *Network {
+	r, _ := s.(resolver)
+	return &Network{sockets: s, names: nameTable{resolver: r, newest: map[string]*lookup{}}}
+}
 
 func (n *Network) orSystem() *Network {
 	if n == nil {
-		return &system
+		return system
 	}
 	return n
 }
@@ -36,9 +43,13 @@ func (n *Network) orSystem() *Network {
 // Listen listens on a TCP address.
 func (n *Network) Listen(addr string) (net.Listener, error) { return n.orSystem().sockets.Listen(addr) }
 
-// Dial is net.Dialer.DialContext.
+// Dial is net.Dialer.DialContext, except that a host's last addresses serve while DNS is slow or fails.
 func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	return n.orSystem().sockets.Dial(ctx, network, addr)
+	n = n.orSystem()
+	if host, port, isName := n.names.splitName(addr); isName && network == "tcp" {
+		return n.dialName(ctx, host, port)
+	}
+	return n.sockets.Dial(ctx, network, addr)
 }
 
 // Servers returns the same registry as Nodes.
@@ -72,6 +83,10 @@ type systemSockets struct{}
 
 func (systemSockets) Listen(addr string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(context.Background(), "tcp", addr)
+}
+
+func (systemSockets) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
+	return net.DefaultResolver.LookupNetIP(ctx, network, host)
 }
 
 func (systemSockets) Dial(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -216,7 +216,7 @@ func table() map[string]string {
 		"services/proxy/internal/suspend": "grpcx",
 		"services/proxy/internal/access":  "rocketmq rocketmq/remoting/frame rights grpcx grpcx/authz",
 		"services/proxy/internal/core":    "route filter client client/config client/coordinator backoff rocketmq access rights grpcx services/internal/datapath/node services/internal/lite/litehome gen",
-		"services/proxy/internal/classic": "suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz services/internal/datapath/node services/internal/position services/internal/datapath/sendgroup peers",
+		"services/proxy/internal/classic": "network suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz services/internal/datapath/node services/internal/position services/internal/datapath/sendgroup peers",
 
 		"services/proxy/internal/classic/mqadmin": "classic core route gen client client/config rights grpcx/authz rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting rocketmq/remoting/frame services/internal/datapath/node services/internal/datapath/sendgroup",
 

@@ -142,6 +142,7 @@ func newClassicFront(
 	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *peers.Announcer,
 ) (*classicFront, error) {
 	o := classic.Options{
+		Network:     env.Machine.Network,
 		ClusterName: c.Classic.ClusterName, AllowAdminChanges: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
 		ProxyView: announcer.View, IsIsolatedFromPeers: announcer.IsIsolatedFromPeers,
 		Advertise: map[string]string{}, PortByBroker: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,

@@ -115,6 +115,7 @@ func (a *app) build() ([]service.Actor, error) {
 	if a.cfg.WitnessOnly() {
 		return a.buildWitness()
 	}
+	a.prefetchNames()
 	grpcLn, err := a.env.Listen("listen", a.cfg.Listen)
 	if err != nil {
 		return nil, err
@@ -392,7 +393,7 @@ func (a *app) openRole() error {
 		return err
 	}
 	a.store, err = store.New(store.Options{
-		StoreHost: c.storeHost(a.env.Logger, lookupHost, ownAddresses), SyncMaster: c.HA.MasterRole == syncMaster, SyncFlush: c.FlushDiskType == syncFlush,
+		StoreHost: c.storeHost(a.env.Logger, a.lookupHost, ownAddresses), SyncMaster: c.HA.MasterRole == syncMaster, SyncFlush: c.FlushDiskType == syncFlush,
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),

@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 )
 
-// lookupTime bounds the look-up of the advertised name, which happens once, at the start.
-const lookupTime = 2 * time.Second
+// lookupTime bounds the look-up of the advertised name, which happens once, at the start. It leaves time to ask a
+// second DNS server.
+const lookupTime = 7 * time.Second
 
 // storeHost is the address in records and so in message ids: of the first that has one that others can reach,
 // brokerIP1, the advertised host, this machine. lookup and own ask the resolver and the machine.
@@ -51,10 +53,17 @@ func reachable(all []netip.Addr) netip.Addr {
 	return found
 }
 
-func lookupHost(name string) []netip.Addr {
+// prefetchNames looks up all configured names side by side. Some of them are first dialed during a failover.
+func (a *app) prefetchNames() {
+	c := a.cfg
+	single := []string{c.HA.Witness, c.Master.Address, c.ConfigSync.Address}
+	a.env.Machine.Network.Prefetch(slices.Concat(c.HA.Peers, c.HA.Standby, single)...)
+}
+
+func (a *app) lookupHost(name string) []netip.Addr {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTime)
 	defer cancel()
-	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name) // without an answer the machine's own address counts
+	found, _ := a.env.Machine.Network.LookUp(ctx, name) // without an answer the machine's own address counts
 	return found
 }
 

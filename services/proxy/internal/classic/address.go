@@ -77,8 +77,9 @@ func (b *Broker) setAdvertisedAddr(o Options) {
 func (s *Server) resolveHosts(ctx context.Context) {
 	for ctx.Err() == nil && len(s.opts.Advertise) > 0 {
 		for _, b := range s.brokers {
-			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.advertisedHost); err == nil && len(ips) > 0 {
-				s.resolvedHosts.Store(b.advertisedHost, ips[0].Unmap())
+			ips, _ := s.opts.Network.LookUp(ctx, b.advertisedHost) // After a failure, the last address stays.
+			if i := slices.IndexFunc(ips, netip.Addr.Is4); i >= 0 {
+				s.resolvedHosts.Store(b.advertisedHost, ips[i])
 			}
 		}
 		backoff.Sleep(ctx, time.Minute)

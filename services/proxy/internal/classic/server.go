@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
@@ -33,6 +34,8 @@ type Options struct {
 	ClusterName string
 	// Advertise has the host:port at which clients reach a broker group, by its name; "" stands for all other groups.
 	Advertise map[string]string
+	// Network looks up the hosts of Advertise.
+	Network *network.Network
 	// PortsWithoutAdvertise are the ports whose clients reach the proxy directly, so Advertise does not apply to them.
 	PortsWithoutAdvertise []int
 	// PortByBroker has the port that serves only one broker group, by its name.

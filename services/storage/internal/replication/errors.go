@@ -46,7 +46,10 @@ var (
 func connectError(addr string, err error) error {
 	e := ErrConnect.Wrap(err).With("address", addr)
 	var netErr net.Error
+	var dnsErr *net.DNSError
 	switch {
+	case errors.As(err, &dnsErr):
+		return e.With("how", "other").WithRemedy("check the host's name, and this node's DNS servers")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return e.With("how", "refused").WithRemedy("start the upstream, or correct its haAdvertise; for a RocketMQ broker, master.address (its haListenPort)")
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout():

@@ -33,6 +33,7 @@ func (p *Peers) callPromise(
 	resp, err := storagev1.NewReplicationServiceClient(conn).Promise(ctx, r, grpc.Peer(&reached))
 	if at, ok := reached.Addr.(*net.TCPAddr); ok && err == nil {
 		p.lastReached.Store(addr, at)
+		p.network.Prefetch(resp.GetHaAddress()) // It may have another name, which is first dialed in a failover.
 	}
 	return resp, err
 }
