@@ -28,6 +28,7 @@ var all = []Release{
 	{4, "07bc0d2e"},
 	{5, "aca3a0a5"},
 	{6, "032b49d9"},
+	{7, "388914c0"},
 }
 
 // Name is what the files and folders of the release are called: release1.
