@@ -233,17 +233,17 @@ pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling 
 	@$(call play,pauses,$(call subtests,Pause,$(SCENES)),-parallel 2 $(if $(SETUPS),-setups $(SETUPS)))
 
 .PHONY: procedures
-procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE6=folder; Java 17, Maven, iproute2).
+procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE7=folder; Java 17, Maven, iproute2).
 	@$(call play,procedures,$(call subtests,$(if $(filter-out 0,$(OMIT)),Omit,Procedure),$(SCENES)), \
-	  -parallel 3 -release5='$(RELEASE5)' -release6='$(RELEASE6)')
+	  -parallel 3 -release5='$(RELEASE5)' -release7='$(RELEASE7)')
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
 	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0))
 
 .PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 5, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,purge).
-	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 purge)))
+ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 6, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,purge).
+	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 upgrade6 purge)))
 
 .PHONY: torture-proxy
 torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, dropped answers, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n; LAYOUT=witness: faults and rolling on a pair with a witness).

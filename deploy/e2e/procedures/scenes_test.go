@@ -23,7 +23,7 @@ var (
 	idle     = flag.Bool("idle", false, "run no applications, which is quicker while a page is being written")
 	prebuilt = map[string]*string{
 		release5: flag.String("release5", "", "folder of the programs of release 5; empty: they are built"),
-		release6: flag.String("release6", "", "folder of the programs of release 6; empty: they are built"),
+		release7: flag.String("release7", "", "folder of the programs of release 7; empty: they are built"),
 	}
 )
 

@@ -185,7 +185,7 @@ func (s *site) order(ctx context.Context, in instruction) []string {
 
 // do carries out one step, and returns its output.
 func (s *site) do(ctx context.Context, h *host, in instruction, text string) (output string) {
-	if s.release != thisRelease { // The setup follows today's pages with a tandemctl that lacks this flag.
+	if s.release == release5 { // The setup follows today's pages with a tandemctl that lacks this flag.
 		text = strings.ReplaceAll(text, " --ignore-standby", "")
 	}
 	switch {

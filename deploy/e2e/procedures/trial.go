@@ -17,7 +17,7 @@ import (
 
 const (
 	// The folders of the unpacked releases have these names. An earlier release is named by its commit.
-	thisRelease, release5, release6 = "this", "aca3a0a5", "032b49d9"
+	thisRelease, release5, release7 = "this", "aca3a0a5", "388914c0"
 
 	// patience covers a classic client that needs two new routes. A trial without a needed step often fails by a
 	// command that never ends, so such trials have less.
