@@ -29,7 +29,7 @@
 //	rights    enforced rights beside none, for puts and for Java clients that sign in both cases; a catch-up over TLS
 //	dedup     sends and puts with dedup.window beside none; ten million messages in a window: see below
 //	traces    64 classic sends under way, with a ratio of samples of 0.01, of 1, and a frozen collector, beside no exporter
-//	production     capacity, synchronous flush, catch-up, fan-out and idle clients, beside RocketMQ 5.5: see below
+//	production     capacity, synchronous flush, catch-up, fan-out, idle clients and zones, beside RocketMQ 5.5: see below
 //	applications   loads of RocketMQ's Java client for gRPC, beside RocketMQ 5.5: see below
 //	classic        the same with its classic Java client
 //
@@ -82,6 +82,7 @@
 //	                  125 MB/s; p50 and p99 are the sender's, and the rate is the 4 groups'
 //	fanout            40 sends a second to 100 groups; the CPU is for each delivery
 //	crowd             500 sends a second and their consumer for 5 s, beside 2,000 clients with 8 parked pulls each
+//	zones             1,000 sends a second, at servers of their own with a round trip of 5 ms from master to slave
 //
 // The classic client's send1, send64, backlog and wide belong to these rows too, and so do the gRPC client's
 // grpc-send1, grpc-send64 and grpc-backlog. Each load has all its rounds before the next load begins. The parts of the
@@ -103,6 +104,13 @@
 // cgroup limits the server's reads to 125 MB/s. The number of reads a second is not limited. This load needs root and
 // version 1 of cgroups, and is left out without them.
 //
+// In `zones`, the client and its proxy are beside the master, and a send begins whether or not the earlier ones have
+// an answer. The slave of each system replicates through the same kind of relay in this process, which holds all bytes
+// for 2.5 ms in each direction. The median of its real delay is reported, and a measurement fails if sends are quicker
+// than the round trip. The relay delays neither TCP's acknowledgements nor the nodes' other connections, for which no
+// send waits. So the load shows the waits of replication, but not those of congestion control. Each of RocketMQ's
+// warm-up rounds begins with the load single.
+//
 // # Goals
 //
 // These are ratios over RocketMQ 5.5, for broker and then for separate services:
@@ -115,6 +123,7 @@
 //   - catch-up: p99 of the live sender: 0.7 or less; 1.0 or less.
 //   - catch-up: rate of the cold readers: 1.0 or more; 1.0 or more.
 //   - fan-out: server CPU for each delivery: 0.5 or less; 0.7 or less.
+//   - zones: p50 of a send: 1.0 or less (only broker).
 //   - classic client: sends, 1 and 64 callers: 1.4 or more; 1.0 or more.
 //   - classic client: backlog and wide: 1.2 or more; 1.0 or more.
 //   - classic client: send to listener, p50 and p99: 0.75 or less (only broker).

@@ -32,20 +32,23 @@ const (
 	idleQueues               // services with many queues, and the Java client
 	applications             // servers of RocketMQ's clients, and those clients
 	flushing                 // such servers with synchronous flush
+	distant                  // such servers in two zones
 
 	// Other systems, in the rounds of withClients. Their failure is no error of the run.
 	besideRocketMQ
 	besideLedger
 	besideProxy    // in the rounds of applications
 	besideFlushing // in the rounds of flushing
+	besideDistant  // in the rounds of distant
 )
 
 // parts splits probes by their rounds.
 func parts(all []probe) [][]probe {
 	joins := map[part]part{
 		besideRocketMQ: withClients, besideLedger: withClients, besideProxy: applications, besideFlushing: flushing,
+		besideDistant: distant,
 	}
-	split := make([][]probe, flushing+1)
+	split := make([][]probe, distant+1)
 	for _, p := range all {
 		in := cmp.Or(joins[p.part], p.part)
 		split[in] = append(split[in], p)
@@ -59,7 +62,7 @@ func stages(part []probe) (all [][]probe) {
 	var loads []string
 	for _, p := range part {
 		load := ""
-		if p.part == applications || p.part == flushing || p.part >= besideProxy {
+		if p.part == applications || p.part == flushing || p.part == distant || p.part >= besideProxy {
 			load, _, _ = strings.Cut(p.name, ", ")
 		}
 		if !slices.Contains(loads, load) {

@@ -37,7 +37,7 @@ const (
 // lightLoad is a load of the light client, which is the same for Tandem and RocketMQ.
 type lightLoad struct {
 	name    string
-	variant string // of its servers: "", withSyncFlush or withKeyIndex
+	variant string // of its servers: "", withSyncFlush, withKeyIndex or inZones
 	play    func(ctx context.Context, t trial) figures
 	goals   []lightGoal
 }
@@ -63,6 +63,7 @@ func lightLoads() []lightLoad {
 		{"fanout", "", fanOut, []lightGoal{{cpuEach, 0.5, 0.7}, {figure: listenerP99}}},
 		{"crowd", "", besideCrowd, []lightGoal{{figure: p50}, {figure: p99}, {figure: cpuEach}}},
 		{"indexed", withKeyIndex, singles.play, rate(0, 0)},
+		{"zones", inZones, acrossZones, []lightGoal{{p50, 1, 0}, {figure: p99}, {figure: cpuEach}}},
 	}
 }
 
@@ -106,8 +107,11 @@ func productionRows() (all []row) {
 func productionProbes() (all []probe) {
 	for _, l := range lightLoads() {
 		ours, theirs := applications, besideProxy
-		if l.variant == withSyncFlush {
+		switch l.variant {
+		case withSyncFlush:
 			ours, theirs = flushing, besideFlushing
+		case inZones:
+			ours, theirs = distant, besideDistant
 		}
 		all = append(all, probe{l.at(toServices), l.measure(toServices), ours},
 			probe{l.at(toBroker), l.measure(toBroker), ours}, probe{l.at(toRocketMQ), l.measure(toRocketMQ), theirs})

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -67,30 +68,45 @@ func (j javaProgram) awaitSlave(ctx context.Context, send func() error) {
 	must.Do(errors.Join(err, last))
 }
 
+// rocketLayout says how RocketMQ differs from a plain pair.
+type rocketLayout struct {
+	proxy bool // The master has the proxy in its process, and the tables of the loads.
+	zones bool // The slave replicates through a zoneLink.
+}
+
 // startRocketMQ starts a name server, a sync master and a slave, which finds the master at once only in this order.
-// With proxy, the master has the proxy in its process, and the tables of the loads.
 func (r *testbed) startRocketMQ(
-	ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool, settings ...string,
+	ctx context.Context, q *rocketmq.RocketMQ, flags []string, layout rocketLayout, settings ...string,
 ) *site {
 	r.say("starting RocketMQ %s", q.Version)
 	s, servers := newSite(), q.Servers(r.folder(&r.inPart))
 	r.inPart.atEnd(func() error { return must.Try(servers.Close) })
 	// RocketMQ's defaults, but for what a busy machine would make it refuse. Consumers of the proxy need the timer.
 	both := strings.Join(append([]string{
-		fmt.Sprint("mappedFileSizeCommitLog=", putFile), fmt.Sprint("timerWheelEnable=", proxy),
+		fmt.Sprint("mappedFileSizeCommitLog=", putFile), fmt.Sprint("timerWheelEnable=", layout.proxy),
 		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
 		"cleanFileForciblyEnable=false",
 	}, settings...), "\n")
 	servers.StartNameServer(ctx, []string{"-Xmx128m"})
 	startMaster := servers.StartBroker
-	if proxy {
+	if layout.proxy {
 		r.writeTables(servers.Store("master") + "/config")
 		startMaster = servers.StartBrokerWithProxy
 	}
 	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
 	master := startMaster(ctx, "master", flags, both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2")
-	servers.StartBroker(ctx, "slave", flags, both, "brokerId=1", "brokerRole=SLAVE")
+	ofSlave := []string{both, "brokerId=1", "brokerRole=SLAVE"}
+	if layout.zones {
+		s.link = startZoneLink(ctx, &r.inPart, master.HAAddr)
+		ofSlave = append(ofSlave, "haMasterAddress="+s.link.addr)
+	}
+	slave := servers.StartBroker(ctx, "slave", flags, ofSlave...)
 	servers.Await(ctx)
+	if layout.zones { // In 5.5, haMasterAddress only keeps the slave from using the name server's address.
+		connected, leave := withPatience(ctx)
+		defer leave()
+		must.Dof(light.NewConn(connected, slave.Addr).SetMaster(master.Addr, s.link.addr), "tell the slave its master")
+	}
 	for _, server := range servers.All {
 		s.processes[server.Name] = unprofiled(server.PID())
 	}
@@ -114,7 +130,7 @@ func (r *testbed) rocket(ctx context.Context) rocket {
 		home := r.folder(&r.inPart)
 		must.Do(errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)))
 		version := rocketmq.Resolve(ctx, r.dir, rocketVersion)
-		q.site = r.startRocketMQ(ctx, version, rocketFlags, false)
+		q.site = r.startRocketMQ(ctx, version, rocketFlags, rocketLayout{})
 		q.client = r.startProgram(ctx, "Load", version.Load(home, rocketFlags, q.nameServer))
 		q.client.awaitSlave(ctx, func() error {
 			status, err := q.client.ask(ctx, "ready")

@@ -199,7 +199,7 @@ func TestNarrow(t *testing.T) {
 		{"classic", "live", "broker,services", "classic live, services; classic live, broker"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
 		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, wide, ` +
-			"single, batch, connections, sustained, flush1, flush64, catchup, fanout, crowd, indexed, " +
+			"single, batch, connections, sustained, flush1, flush64, catchup, fanout, crowd, indexed, zones, " +
 			"grpc-send1, grpc-send64, grpc-backlog, put, large"},
 		{"production", "grpc-send1,backlog", "broker", "send1, broker; classic backlog, broker"},
 		{"production", "flush1,send1", "broker,rocketmq", "classic send1, broker; classic send1, rocketmq; " +

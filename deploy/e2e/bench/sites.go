@@ -43,6 +43,7 @@ type site struct {
 	cold              span             // the backlog of the load catchup
 	coldRuns          int              // of that load, so far
 	group             *cluster.Cluster // Tandem only
+	link              *zoneLink        // between the nodes of a server in two zones
 }
 
 // siteNode is the master or the slave of a site.
@@ -68,10 +69,10 @@ func (v *revision) site(ctx context.Context, server string, client javaClient) *
 	}
 	return shared(&v.inPart, server+" of "+v.name, func() *site {
 		switch server {
-		case toRocketMQ:
-			return v.startProxy(ctx, client)
+		case toRocketMQ, toRocketMQ + inZones:
+			return v.startProxy(ctx, server, client)
 		case toRocketMQ + withSyncFlush:
-			return v.startProxy(ctx, client, syncFlush)
+			return v.startProxy(ctx, server, client, syncFlush)
 		case toBroker + withSyncFlush, toServices + withSyncFlush:
 			return v.startTandem(ctx, strings.TrimSuffix(server, withSyncFlush), syncFlush)
 		case toBroker + withKeyIndex, toServices + withKeyIndex:
@@ -112,6 +113,7 @@ func tables(rounds int) (topics []*config.Topic, groups []*config.Group) {
 // startTandem starts a server of Tandem's on a new folder, with further settings of the storages.
 func (v *revision) startTandem(ctx context.Context, server string, settings ...string) *site {
 	server, traceSetting, traced := strings.Cut(server, withTraces)
+	server, hasZones := strings.CutSuffix(server, inZones)
 	form, programs := cluster.Broker, []string{"broker"}
 	if server == toServices {
 		form, programs = cluster.Services, []string{cluster.Proxy, cluster.Storage, cluster.ConfigSync}
@@ -133,7 +135,12 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 		v.needs(dedupFile)
 	}
 	s, ofProxy := newSite(), v.allowWidePulls(l)
-	s.group = must.Get(l.Start(ctx, 2, append(settings, fmt.Sprint("mappedFileSizeCommitLog=", putFile))...))
+	s.group = l.UsualGroup(2, append(settings, fmt.Sprint("mappedFileSizeCommitLog=", putFile))...)
+	if master := s.group.Nodes[0]; hasZones {
+		s.link = startZoneLink(ctx, lifetime, master.HAAddr)
+		master.Set(cluster.Storage, "haAdvertise="+s.link.addr)
+	}
+	must.Do(s.group.Launch(ctx))
 	if server == toGuarded {
 		must.Do(s.addAccount(ctx))
 	}
@@ -175,13 +182,14 @@ func (v *revision) allowWidePulls(l *cluster.Launcher) []string {
 }
 
 // startProxy starts RocketMQ with its proxy, and further settings of its brokers.
-func (r *testbed) startProxy(ctx context.Context, client javaClient, settings ...string) *site {
+func (r *testbed) startProxy(ctx context.Context, server string, client javaClient, settings ...string) *site {
 	must.Do(rocketmq.Installed())
 	q := shared(&r.inRun, proxyVersion, func() *rocketmq.RocketMQ {
 		return rocketmq.ResolveProxy(ctx, r.dir, proxyVersion)
 	})
 	settings = append(settings, "maxTransferCountOnMessageInMemory="+widePull)
-	s := r.startRocketMQ(ctx, q, rocketmq.Recommended, true, settings...)
+	layout := rocketLayout{proxy: true, zones: strings.HasSuffix(server, inZones)}
+	s := r.startRocketMQ(ctx, q, rocketmq.Recommended, layout, settings...)
 	s.awaitSend(ctx)
 	if client != (javaClient{}) {
 		j, first := r.java(ctx, client), load{client: client, topic: sendTopic, count: 1, command: send1.command}

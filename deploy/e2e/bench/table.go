@@ -153,7 +153,8 @@ func overRocketMQ(got *results) string {
 func inProduction(chosen []row, got *results) string {
 	lines := [][]string{{"over RocketMQ " + proxyVersion + " (* misses its goal)", "RocketMQ", toBroker, toServices}}
 	for _, r := range chosen {
-		shown := r.goal != 0 || r.beside.name == perSecond
+		hasGoal := func(form row) bool { return form.beside == r.beside && form.goal != 0 }
+		shown := slices.ContainsFunc(chosen, hasGoal) || r.beside.name == perSecond
 		if r.id != productionID || !shown || got.missing[r.of.probe]+got.missing[r.beside.probe] != "" {
 			continue
 		}

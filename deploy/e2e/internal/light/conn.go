@@ -22,6 +22,7 @@ const (
 	codeCreateGroup = 200
 	codeSend        = 310
 	codeSendBatch   = 320
+	codeSetMaster   = 906 // EXCHANGE_BROKER_HA_INFO
 )
 
 // Codes of answers.
@@ -107,6 +108,12 @@ func (c *Conn) call(code int32, fields []frame.Field, body []byte, result string
 	})
 	<-answered
 	return got, value, err
+}
+
+// SetMaster tells a slave of RocketMQ 5 its master's addresses for clients and for replication.
+func (c *Conn) SetMaster(addr, haAddr string) error {
+	_, _, err := c.call(codeSetMaster, list("masterAddress", addr, "masterHaAddress", haAddr), nil, "")
+	return err
 }
 
 func (c *Conn) underWay() int {

@@ -72,10 +72,15 @@ func (c *Cluster) Connect(ctx context.Context, timeout time.Duration) (err error
 	return err
 }
 
-// Start starts the usual group, with these settings of the storages, and waits until it is ready. Each node has a
-// config sync node. The master waits for one slave if there is any, and three or more nodes have ha.failover.
-// It returns the group after an error too, to be closed.
+// Start launches a UsualGroup. It returns the group after an error too, to be closed.
 func (l *Launcher) Start(ctx context.Context, nodes int, settings ...string) (*Cluster, error) {
+	c := l.UsualGroup(nodes, settings...)
+	return c, c.Launch(ctx)
+}
+
+// UsualGroup returns a Group in which each node has a config sync node. The master waits for one slave if there is
+// any, and three or more nodes have ha.failover.
+func (l *Launcher) UsualGroup(nodes int, settings ...string) *Cluster {
 	if nodes > 1 {
 		usual := []string{"ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.refuseWithoutReplicas=true"}
 		if nodes > 2 {
@@ -85,11 +90,16 @@ func (l *Launcher) Start(ctx context.Context, nodes int, settings ...string) (*C
 	}
 	c := l.Group(nodes, settings...)
 	c.AddSyncs()
+	return c
+}
+
+// Launch starts the group's processes, makes its clients, and waits until it is ready.
+func (c *Cluster) Launch(ctx context.Context) error {
 	err := errors.Join(c.Heal(), c.Connect(ctx, 0))
 	if err == nil {
 		_, err = c.Ready(ctx)
 	}
-	return c, err
+	return err
 }
 
 // AddProxy starts the proxy of a node, and returns when it listens. A broker is restarted if there are settings.

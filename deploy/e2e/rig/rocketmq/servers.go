@@ -25,6 +25,7 @@ var LiteSettings = []string{"enableLmq=true", "enableMultiDispatch=true"}
 type Server struct {
 	*spawn.Process
 	Addr     string // where a name server or a broker serves the classic protocol
+	HAAddr   string // where a broker serves its slaves
 	Endpoint string // where a proxy serves gRPC clients
 	ready    string // what it prints when it is up
 }
@@ -58,15 +59,15 @@ func (s *Servers) StartNameServer(ctx context.Context, flags []string) {
 
 // StartBroker starts a broker with these settings.
 func (s *Servers) StartBroker(ctx context.Context, name string, flags []string, settings ...string) *Server {
-	cmd, addr := s.broker(name, flags, settings)
-	return s.start(ctx, cmd, Server{Addr: addr, ready: Ready})
+	cmd, addr, haAddr := s.broker(name, flags, settings)
+	return s.start(ctx, cmd, Server{Addr: addr, HAAddr: haAddr, ready: Ready})
 }
 
 // StartBrokerWithProxy starts a broker that has the proxy in its process. It needs ResolveProxy.
 func (s *Servers) StartBrokerWithProxy(ctx context.Context, name string, flags []string, settings ...string) *Server {
-	broker, addr := s.broker(name, flags, settings)
+	broker, addr, haAddr := s.broker(name, flags, settings)
 	cmd, endpoint := s.proxy(name, flags, "-pm", "local", "-bc", filepath.Join(broker.Dir, "broker.conf"))
-	return s.start(ctx, cmd, Server{Addr: addr, Endpoint: endpoint, ready: proxyReady})
+	return s.start(ctx, cmd, Server{Addr: addr, HAAddr: haAddr, Endpoint: endpoint, ready: proxyReady})
 }
 
 // StartProxy starts a proxy in a process of its own. Only such a proxy can receive from lite topics.
@@ -75,13 +76,13 @@ func (s *Servers) StartProxy(ctx context.Context, flags []string) *Server {
 	return s.start(ctx, cmd, Server{Endpoint: endpoint, ready: proxyReady})
 }
 
-func (s *Servers) broker(name string, flags, settings []string) (cmd *exec.Cmd, addr string) {
+func (s *Servers) broker(name string, flags, settings []string) (cmd *exec.Cmd, addr, haAddr string) {
 	if s.NameServer != "" {
 		settings = append([]string{"namesrvAddr=" + s.NameServer}, settings...)
 	}
 	port := must.Get(s.ports.Take(BrokerPorts))
-	addr, _ = Addresses(port)
-	return s.version.Broker(filepath.Join(s.dir, name), s.Store(name), port, flags, settings...), addr
+	addr, haAddr = Addresses(port)
+	return s.version.Broker(filepath.Join(s.dir, name), s.Store(name), port, flags, settings...), addr, haAddr
 }
 
 func (s *Servers) proxy(name string, flags []string, mode ...string) (cmd *exec.Cmd, endpoint string) {
