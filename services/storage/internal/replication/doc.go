@@ -14,9 +14,10 @@
 //
 //	session:  CATCHING_UP ◀──▶ IN_SYNC        both ──no progress for 30 s──▶ STALLED ──progress──▶ back
 //
-// Sending: at most one small frame is unconfirmed per slave; the next takes all that has gathered, the puts first that the same
-// report set free. Full frames are pipelined, many to one writev. Each slave has its own goroutines and place in the log, so a slow
-// one delays no other; one that takes no byte for the housekeeping interval is closed: it cannot hold a lease for ever.
+// Sending: frames are pipelined, many to one writev. Only a slave whose reports come within half a millisecond has at
+// most one unconfirmed small frame; the next one takes all that has gathered. Each slave has its own goroutines and
+// place in the log, so a slow one delays no other. One that takes no byte for the housekeeping interval is closed, so
+// that it cannot hold a lease for ever.
 //
 // A Quota limits the rate to a slave that is far behind. The storage's docs/QUOTA.md has its rules.
 //

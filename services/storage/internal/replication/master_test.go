@@ -330,7 +330,29 @@ func TestHeartbeats(t *testing.T) {
 	})
 }
 
-// TestOneSmallFrame: while one small frame is not confirmed only full frames go; then one frame takes what has gathered.
+// TestSmallFramesToAFarSlaveOverlap also holds for a slave that was near before.
+func TestSmallFramesToAFarSlaveOverlap(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		b := newBubble(t, newLog(1<<20, 1<<20), replication.MasterOptions{BatchSize: 1000})
+		s, _ := b.join(1, 0)
+		b.log.put(make([]byte, 10))
+		s.Next()
+		s.Report(10)
+		s.Silent(2 * time.Second)
+		for end := int64(20); end <= 100; end += 10 {
+			began := time.Now()
+			b.log.put(make([]byte, 10))
+			if f := s.Next(); len(f.Body) != 10 || time.Since(began) > 0 {
+				t.Fatalf("the frame that ends at %d has %d bytes, and has waited %v", end, len(f.Body), time.Since(began))
+			}
+			s.Report(end - 10)
+			s.Silent(time.Millisecond)
+		}
+	})
+}
+
+// TestOneSmallFrame: while a near slave has not confirmed a small frame, only full frames go. Then one frame takes what
+// has gathered.
 func TestOneSmallFrame(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		b := newBubble(t, newLog(1<<20, 1<<20), replication.MasterOptions{BatchSize: 1000})
@@ -342,14 +364,18 @@ func TestOneSmallFrame(t *testing.T) {
 					t.Errorf("a frame of %d bytes, want %d", len(f.Body), n)
 				}
 			}
-			s.Silent(time.Second)
+			s.Silent(100 * time.Microsecond)
 		}
-		b.log.put(make([]byte, 100))
-		expect(100)
+		b.log.put(make([]byte, 40))
+		expect(40)
+		s.Report(40) // This quick report shows that the slave is near.
+		expect()
+		b.log.put(make([]byte, 60))
+		expect(60)
 		for range 9 {
 			b.log.put(make([]byte, 100))
 		}
-		expect() // 900 gathered, 100 on its way
+		expect() // 900 gathered, 60 on its way
 		b.log.put(make([]byte, 100))
 		expect(1000)
 		b.log.put(make([]byte, 2500))

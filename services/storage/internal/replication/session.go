@@ -33,9 +33,8 @@ type session struct {
 	out     *link.Sender
 	pacer   *pacer // nil without a quota
 	written *watermark.Mark
-	small   int64        // of write: end of the last small frame
-	awaited atomic.Int64 // report that write waits for, 0: none
-	wake    link.Nudge   // of write
+	gather  gatherer
+	wake    link.Nudge // of write
 	stop    atomic.Bool
 	once    sync.Once
 	err     error // why it ended; read after both goroutines
@@ -132,8 +131,9 @@ func (s *session) report(off int64) {
 	if off < s.Ack() {
 		s.m.count.badReport[badWentBack].Add(1)
 	}
-	s.m.acks.Report(&s.Member, off, time.Now())
-	if want := s.awaited.Load(); want != 0 && off >= want {
+	now := time.Now()
+	s.m.acks.Report(&s.Member, off, now)
+	if s.gather.reported(off, now) {
 		s.wake.Send()
 	}
 }
@@ -148,7 +148,7 @@ func (s *session) write() error {
 	return link.ErrBroken
 }
 
-// step sends what may be sent, or waits. At most one small frame is on its way; the next takes all that has gathered.
+// step sends what may be sent, or waits. A small frame that was held back takes all that has gathered.
 func (s *session) step() error {
 	select {
 	case <-s.written.Done():
@@ -156,7 +156,7 @@ func (s *session) step() error {
 	default:
 	}
 	end, frame := s.written.Load(), int64(s.frame)
-	n, free := end-s.out.Pos(), s.Ack() >= s.small
+	n, free := end-s.out.Pos(), !s.gather.holdsBack(s.out.Pos())
 	if !free {
 		n -= n % frame
 	}
@@ -166,29 +166,20 @@ func (s *session) step() error {
 	if s.isLimited(end) {
 		return s.sendWithinQuota(n)
 	}
-	from := s.out.Pos()
-	if err := s.out.Send(n); err != nil {
-		return err
+	if n%frame != 0 {
+		s.gather.sending(end, time.Now())
 	}
-	if s.out.Pos() == end && (end-from)%frame != 0 {
-		s.small = end
-	}
-	return nil
+	return s.out.Send(n)
 }
 
-// pause waits for the next byte, or, while a small frame is on its way, for a full frame or the confirmation. When it is time
-// it sends a heartbeat.
+// pause waits for the next byte, or, while small frames are held back, for a full frame or the confirmation. When it is
+// time it sends a heartbeat.
 func (s *session) pause(free bool) error {
 	want := s.out.Pos() + 1
 	if !free {
 		want = s.out.Pos() + int64(s.frame)
-		s.awaited.Store(s.small)
-		if s.Ack() >= s.small {
-			return nil
-		}
 	}
 	err := s.written.WaitUntil(s.wake, want, s.out.Last().Add(s.m.o.Heartbeat))
-	s.awaited.Store(0)
 	switch {
 	case err == nil, errors.Is(err, link.ErrNudged):
 		runtime.Gosched() // those whom the same report woke put first: one frame takes it all

@@ -115,7 +115,7 @@ func (t *Tracer) addSpan(ctx context.Context, name string, from, to time.Time) c
 // stageTimes say when a record passed each stage.
 type stageTimes struct {
 	received, written, confirmed time.Time
-	// The slave stored the preceding append in this period. A master holds a small frame back until then.
+	// The slave stored the preceding append in this period. A master may hold a small frame back until then.
 	prevAppendBegan, prevAppendEnded time.Time
 }
 
