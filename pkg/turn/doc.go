@@ -14,7 +14,8 @@
 // table holds for it, so a line that a new master takes over does not cost a round trip for each of its puts.
 //
 // On a stream that numbers its puts (Turn.Join), each put names the one before it. The node turns it back unless that
-// one is in the log, so a refusal lets no put overtake another.
+// one is in the log, so a refusal lets no put overtake another. Repeated puts therefore overlap there, also at the node
+// where they have failed. Only a node that keeps refusing gets them one by one, until it stores one (Turn.Stored).
 //
 // What this package does not do: it sends nothing, and a put that fails does not fail those behind it.
 package turn

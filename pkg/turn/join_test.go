@@ -1,6 +1,9 @@
 package turn
 
-import "testing"
+import (
+	"errors"
+	"testing"
+)
 
 func lineOf(count int) []Turn {
 	lines, turns := new(Lines), make([]Turn, count)
@@ -51,4 +54,40 @@ func TestAPutThatIsTurnedBackWaitsForTheNextTryBeforeIt(t *testing.T) {
 	line[2].TurnBack()
 	wantJoin(t, &line[2], 6, 5)
 	wantJoin(t, &line[3], 7, 6)
+}
+
+func TestRepeatedPutsFollowEachOtherOnANewStream(t *testing.T) {
+	line := lineOf(3)
+	for i := range uint64(3) {
+		line[i].Join("node", "broken", i+1)
+	}
+	line[2].Repeat()
+	wantNoJoin(t, &line[2], "broken")
+	line[1].Repeat()
+	wantNoJoin(t, &line[1], "stream") // The first put has not learnt of its failure yet.
+	line[0].Repeat()
+	wantJoin(t, &line[0], 1, 0)
+	if err := line[1].AwaitOrMove(t.Context(), "never opened"); !errors.Is(err, ErrMoved) {
+		t.Errorf("a put that waits for another stream gets %v", err)
+	}
+	wantJoin(t, &line[1], 2, 1)
+	wantJoin(t, &line[2], 3, 2)
+}
+
+func TestPutsGoOneByOneOnlyUntilTheNodeStoresOne(t *testing.T) {
+	line := lineOf(4)
+	for try := range uint64(maxSetbacks) {
+		for i := range uint64(4) {
+			line[i].Join("node", "stream", 10*try+i+1)
+		}
+		for i := range line {
+			line[i].TurnBack()
+		}
+	}
+	wantJoin(t, &line[0], 50, 0)
+	wantNoJoin(t, &line[1], "stream")
+	line[0].Stored()
+	for i := range uint64(3) {
+		wantJoin(t, &line[i+1], 51+i, 50+i)
+	}
 }

@@ -6,7 +6,12 @@ import (
 	"sync"
 )
 
-// ErrMoved says that the put before has left for another node, which may be a new master.
+// maxSetbacks is how many tries of a put may fail or be turned back at one node before the put waits until that node
+// has stored an earlier put, or all earlier puts have ended. Otherwise a node that refuses everything, as with a full
+// disk, would get all waiting puts again for each of them.
+const maxSetbacks = 3
+
+// ErrMoved says that the put before has left for another node, which may be a new master, or has joined another stream.
 var ErrMoved = errors.New("the put before this one has gone to another node")
 
 // Queue names a line.
@@ -28,11 +33,21 @@ type Turn struct {
 	failures   int    // tries that have failed
 	failedAt   string // the node of the last of them
 	movedTo    string // the node for which ErrMoved was last returned
-	// On a stream that numbers its puts: its own number, the number of the put that it follows, and the number that it
-	// must not follow again.
-	number, after, barred uint64
-	ended                 bool
-	wake                  chan struct{} // capacity 1; made at the first wait
+	ended      bool
+	wake       chan struct{} // capacity 1; made at the first wait
+
+	// These are for streams that number their puts.
+	own, after place // where the last try was queued, and behind which try
+	barred     place // the try that this put must not follow again
+	movedFor   place // the try for which ErrMoved was last returned
+	setbacks   int   // tries at setbackAt that have failed or were turned back
+	setbackAt  string
+}
+
+// place names a try on a stream that numbers its puts. The zero value names no try.
+type place struct {
+	stream any
+	number uint64
 }
 
 // inLog is the way of a put that the master has appended.
@@ -82,6 +97,19 @@ func (t *Turn) Behind() (behind bool) {
 	return behind
 }
 
+// StreamAhead returns the stream that the put before t has joined, or nil.
+func (t *Turn) StreamAhead() (stream any) {
+	t.locked(func() {
+		if t.prev != nil && t.prev.hasJoined() {
+			stream = t.prev.way
+		}
+	})
+	return stream
+}
+
+// hasJoined reports whether the put is on a stream that numbers its puts. It needs the lock.
+func (t *Turn) hasJoined() bool { return t.way != nil && t.way == t.own.stream }
+
 // To notes the address of the node to which the put goes.
 func (t *Turn) To(node string) {
 	t.locked(func() { t.node = node })
@@ -108,10 +136,15 @@ func (t *Turn) Await(ctx context.Context, stream any) error {
 	return t.await(ctx, func() (bool, error) { return t.mayFollow(stream), nil })
 }
 
-// AwaitOrMove is Await for a put that can choose its node again. It returns ErrMoved, once for each such node, when the
-// put before it has left for another one. Without that it would wait for that put's end, and so would each put behind.
+// AwaitOrMove is Await for a put that can choose its node and its stream again. It returns ErrMoved, once for each such
+// move, when the put before it has left for another node or has joined another stream. Without that it would wait for
+// that put's end, and so would each put behind.
 func (t *Turn) AwaitOrMove(ctx context.Context, stream any) error {
 	return t.await(ctx, func() (bool, error) {
+		if t.prev.hasJoined() && t.prev.way != stream && t.prev.own != t.movedFor {
+			t.movedFor, t.movedTo = t.prev.own, t.prev.node
+			return true, ErrMoved
+		}
 		if to := t.prev.node; t.prev.way != nil && to != t.node && to != t.movedTo {
 			t.movedTo = to
 			return true, ErrMoved
@@ -122,10 +155,13 @@ func (t *Turn) AwaitOrMove(ctx context.Context, stream any) error {
 
 // mayFollow reports whether t cannot overtake the put before it. It needs the lock.
 func (t *Turn) mayFollow(stream any) bool {
+	if t.prev.hasJoined() { // The node keeps the order, also if the put before has failed and does not know it yet.
+		return t.prev.way == stream && t.prev.own != t.barred && (t.setbacks < maxSetbacks || t.setbackAt != t.node)
+	}
 	if t.failures > 0 && t.failedAt == t.node { // the put before it may have failed there too, and not know it yet
 		return false
 	}
-	return t.followsInLog() || t.prev.way != nil && t.prev.way == stream && (t.barred == 0 || t.barred != t.prev.number)
+	return t.followsInLog() || t.prev.way != nil && t.prev.way == stream
 }
 
 // Join is To, Await and Queued for a stream that numbers its puts, and reports false in place of a wait. The node must
@@ -139,19 +175,37 @@ func (t *Turn) Join(node string, stream any, number uint64) (after uint64, joine
 	if t.node = node; t.prev != nil && !t.mayFollow(stream) {
 		return 0, false
 	}
+	t.own, t.after, t.way = place{stream, number}, place{}, stream
 	if t.prev != nil && t.prev.way == stream {
-		after = t.prev.number
+		t.after = t.prev.own
 	}
-	t.number, t.after, t.way = number, after, stream
 	t.next.nudge()
-	return after, true
+	return t.after.number, true
+}
+
+// countSetback keeps the put from following the same try again. It needs the lock.
+func (t *Turn) countSetback() {
+	if t.setbackAt != t.node {
+		t.setbackAt, t.setbacks = t.node, 0
+	}
+	t.barred, t.setbacks = t.after, t.setbacks+1
+}
+
+// Stored notes that the node has stored the put, so the puts behind it need not try that node one by one any more.
+func (t *Turn) Stored() {
+	t.locked(func() {
+		for u := t.next; u != nil && u.setbacks > 0; u = u.next {
+			u.setbacks = 0
+			u.nudge()
+		}
+	})
 }
 
 // TurnBack notes that the node has not stored a put that has joined a stream. The put then waits for the next try of
 // the one before it. Those behind it on the stream will be turned back too, so no further put follows them there.
 func (t *Turn) TurnBack() {
 	t.locked(func() {
-		t.barred = t.after
+		t.countSetback()
 		for u, stream := t, t.way; stream != nil && u != nil && u.way == stream; u = u.next {
 			u.way = nil
 		}
@@ -220,7 +274,10 @@ func (try Try) Appended() {
 
 // Repeat notes that a try of the put has failed. Those behind it that have not left wait for its next try.
 func (t *Turn) Repeat() {
-	t.locked(func() { t.way, t.failures, t.failedAt = nil, t.failures+1, t.node })
+	t.locked(func() {
+		t.way, t.failures, t.failedAt = nil, t.failures+1, t.node
+		t.countSetback()
+	})
 }
 
 // End takes the turn out of its line. It may be called again.

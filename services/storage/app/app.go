@@ -441,7 +441,7 @@ func (a *app) openServer() error {
 	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
 	storagev1.RegisterMessageServiceServer(a.server, messages)
 	sends := rpc.NewSends(messages, a.server, rpc.SendOptions{
-		MaxRequest: a.maxMessage(), Tracer: a.env.TracerProvider, Log: a.env.Logger,
+		MaxRequest: a.maxMessage(), Tracer: a.env.TracerProvider, Log: a.env.Logger, AutoFailover: a.cfg.HA.Failover,
 	})
 	storagev1.RegisterSendServiceServer(a.server, sends)
 	a.inProcess = rpc.NewInProcess(sends, a.server)

@@ -44,6 +44,7 @@ type Appender struct {
 	mu         sync.Mutex
 	masterAddr string // It is the address that SetMaster was last given.
 	links      map[linkKey]*storageLink
+	largePuts  map[uint32]int // It counts the large puts that are under way, by their ShardKey.
 	closed     bool
 }
 
@@ -58,6 +59,7 @@ func NewAppender(n *network.Network, c *client.Client) *Appender {
 	return &Appender{
 		storageClient: c.Carrier(), network: n, linksPerStorage: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
 		largeBatchSlots: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*storageLink{},
+		largePuts: map[uint32]int{},
 	}
 }
 
@@ -112,7 +114,7 @@ func (a *Appender) linkToMaster(shard int) (*storageLink, error) {
 			return l, nil
 		}
 	}
-	l := openLink(addr, func(ctx context.Context, l *storageLink) error {
+	l := openLink(key, func(ctx context.Context, l *storageLink) error {
 		if key.inProcessStorage != nil {
 			return l.runInProcess(ctx, key.inProcessStorage)
 		}
@@ -120,6 +122,20 @@ func (a *Appender) linkToMaster(shard int) (*storageLink, error) {
 	})
 	a.links[key] = l
 	return l, nil
+}
+
+func (a *Appender) countLargePut(sender uint32, change int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.largePuts[sender] += change; a.largePuts[sender] == 0 {
+		delete(a.largePuts, sender)
+	}
+}
+
+func (a *Appender) hasLargePuts(sender uint32) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.largePuts[sender] > 0
 }
 
 // StartFirstTries begins the first tries of one sender's puts together, and never waits. The TryListener learns of the
@@ -151,7 +167,7 @@ func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 
 // assignIDsAndSpan gives a put the ids and the span that all its tries share. The span is nil without a recorded trace.
 func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
-	if p.RetryPolicy == RetryEvenIfUnknown {
+	if p.RetryPolicy != NoRetry {
 		p.EnsurePutID()
 		p.addMissingUniqueKeys()
 	}

@@ -31,7 +31,7 @@ var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the
 // storageLink is one session at one storage. Tries gather in its queue while its goroutine is busy with the last group.
 // A disk that hangs holds only that goroutine. The queue is bounded by the memory that the proxy grants its requests.
 type storageLink struct {
-	addr   string
+	linkKey
 	cancel context.CancelCauseFunc // It fails all tries of the link with the cause.
 	wake   syncx.Wakeup
 
@@ -46,9 +46,9 @@ type storageLink struct {
 }
 
 // openLink returns a link, and calls run in a new goroutine. The link ends with the error of run.
-func openLink(addr string, run func(context.Context, *storageLink) error) *storageLink {
+func openLink(key linkKey, run func(context.Context, *storageLink) error) *storageLink {
 	ctx, cancel := context.WithCancelCause(tracing.Untraced(context.Background()))
-	l := &storageLink{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sentTries: map[uint64]*Try{}}
+	l := &storageLink{linkKey: key, cancel: cancel, wake: syncx.NewWakeup(), sentTries: map[uint64]*Try{}}
 	context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })
 	go func() { cancel(run(ctx, l)) }()
 	return l

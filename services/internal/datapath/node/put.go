@@ -112,7 +112,8 @@ type RetryPolicy uint8
 
 // Values of RetryPolicy.
 const (
-	// RetryWhileNotStored waits for a master, and stores the messages at most once.
+	// RetryWhileNotStored waits for a master, and stores the messages at most once. It also sends again after
+	// sendgroup.ErrEpochEnded, as every broker group that gives this answer recognises duplicates.
 	RetryWhileNotStored RetryPolicy = iota
 	// RetryEvenIfUnknown also sends again what may be stored. Only a master of release 3 or older then stores it twice.
 	RetryEvenIfUnknown

@@ -83,6 +83,14 @@ type ReadResult struct {
 	Buffer *[]byte
 }
 
+// RecordBytes returns the bytes of all records.
+func (r *ReadResult) RecordBytes() (size int) {
+	for _, raw := range r.GetRecords() {
+		size += len(raw)
+	}
+	return size
+}
+
 // Allocate gives r a pooled buffer, and returns the part of it that takes size bytes of records.
 func (r *ReadResult) Allocate(room Padding, size int) []byte {
 	r.Buffer = mem.DefaultBufferPool().Get(room.Front + size)

@@ -93,7 +93,7 @@ func (a *readAhead) read(
 			a.returnSeries(nil, r.bufferSlots)
 			return got, err
 		}
-		if recordBytes(got) > smallReadBytes/2 {
+		if got.RecordBytes() > smallReadBytes/2 {
 			r.largeReadsUntil = began.Add(largeReadTimePerSlot)
 		}
 	}
@@ -151,7 +151,7 @@ func (a *readAhead) keepForNextPull(r pullSeries, by *coordinator.Serving, req *
 	}
 	r.key, r.pulledAt = nextPullKeyOf(by, req, got.GetNextQueueOffset()), time.Now()
 	if r.bufferedRecords == nil {
-		r.expires, r.bufferSlots, r.needsLargeRead = r.pulledAt.Add(maxPullGap), 0, recordBytes(got) > smallReadBytes/2
+		r.expires, r.bufferSlots, r.needsLargeRead = r.pulledAt.Add(maxPullGap), 0, got.RecordBytes() > smallReadBytes/2
 	}
 	a.returnSeries(new(r), held)
 }
@@ -258,15 +258,7 @@ func isWorthReadingAhead(req *storagev1.GetRequest, got ReadResult) bool {
 		return false
 	}
 	count, left := len(got.GetRecords()), got.GetMaxQueueOffset()-got.GetNextQueueOffset()
-	return count > 0 && left > int64(count) && recordBytes(got) <= min(largeReadBytes/2, int(req.GetMaxBytes()))
-}
-
-// recordBytes returns the bytes of all records.
-func recordBytes(got ReadResult) (size int) {
-	for _, raw := range got.GetRecords() {
-		size += len(raw)
-	}
-	return size
+	return count > 0 && left > int64(count) && got.RecordBytes() <= min(largeReadBytes/2, int(req.GetMaxBytes()))
 }
 
 // splitRecords divides an answer into the part that a request has room for, and the remaining records or nil.

@@ -105,8 +105,8 @@ func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
 			}
 			for req.MaxMessages = tc.pull; len(asked) < len(tc.want); <-time.After(tc.pause) {
 				got, err := b.read(t.Context(), by, req, Padding{}, get)
-				if err != nil || len(got.GetRecords()) > int(tc.pull) || recordBytes(got) > int(req.GetMaxBytes()) {
-					t.Fatalf("%s: %d records of %d bytes, %v", name, len(got.GetRecords()), recordBytes(got), err)
+				if err != nil || len(got.GetRecords()) > int(tc.pull) || got.RecordBytes() > int(req.GetMaxBytes()) {
+					t.Fatalf("%s: %d records of %d bytes, %v", name, len(got.GetRecords()), got.RecordBytes(), err)
 				}
 				req.QueueOffset = got.GetNextQueueOffset()
 			}
@@ -126,7 +126,7 @@ func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 		held, byPlaces := 0, map[int]int{}
 		b.mu.Lock()
 		for _, r := range b.series {
-			held += recordBytes(ReadResult{GetResponse: r.bufferedRecords})
+			held += (&ReadResult{GetResponse: r.bufferedRecords}).RecordBytes()
 			byPlaces[r.bufferSlots]++
 		}
 		b.mu.Unlock()

@@ -17,14 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
-const (
-	// defaultTimeout bounds a put whose context has no deadline.
-	defaultTimeout = 10 * time.Second
-	// maxRequeues is how often a node may reject a put because an earlier put of its sender has failed. The put then
-	// waits until the earlier ones have ended. Otherwise a node that refuses everything, as with a full disk, would get
-	// all waiting puts again for each of them.
-	maxRequeues = 3
-)
+// defaultTimeout bounds a put whose context has no deadline.
+const defaultTimeout = 10 * time.Second
 
 // putRetrier tries one put until it has an outcome, in the goroutine of its caller.
 type putRetrier struct {
@@ -33,9 +27,6 @@ type putRetrier struct {
 	masterSearch client.Search
 	lastErr      error // It is the error of the last try that has failed.
 	mayBeStored  bool  // One of the failed tries may be stored.
-
-	requeuedByAddr string // It is the last node that has made the put queue again.
-	requeueCount   int    // It counts how often that node has done so.
 }
 
 // run tries the put until it has an outcome. first is a try that has already ended, or nil.
@@ -52,6 +43,10 @@ func (r *putRetrier) run(ctx context.Context, first *Try) ([]*client.Result, err
 			return nil, asCallError(ctx.Err())
 		}
 		defer r.largeBatchSlots.Release(packedbatch.Weight(count))
+	}
+	if r.put.isLarge() {
+		r.countLargePut(r.put.ShardKey, 1)
+		defer r.countLargePut(r.put.ShardKey, -1)
 	}
 	r.masterSearch = r.storageClient.Search(ctx, r.put.RetryPolicy != NoRetry)
 	defer r.masterSearch.End(ctx)
@@ -74,26 +69,18 @@ func (r *putRetrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Resu
 			reason := client.StatusName(t.results[0].GetStatus())
 			return nil, errdefs.New(errdefs.FailedPrecondition, reason, "a later try was refused")
 		case t.err == nil:
+			if client.Stored(t.results[0].GetStatus()) {
+				r.put.OrderTicket.Stored()
+			}
 			return t.results, nil
 		case errors.Is(t.err, errNotQueued):
 		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoSendGroups):
-			r.countRequeue(t.storageAddr)
+			r.put.OrderTicket.TurnBack()
 		default:
 			if err = r.prepareRetry(ctx, t); err != nil {
 				return nil, err
 			}
 		}
-	}
-}
-
-// countRequeue records that a node has not stored the put, for no fault of the put's own.
-func (r *putRetrier) countRequeue(addr string) {
-	r.put.OrderTicket.TurnBack()
-	if r.requeuedByAddr != addr {
-		r.requeuedByAddr, r.requeueCount = addr, 0
-	}
-	if r.requeueCount++; r.requeueCount >= maxRequeues {
-		r.put.OrderTicket.Repeat()
 	}
 }
 
@@ -104,7 +91,8 @@ func (r *putRetrier) prepareRetry(ctx context.Context, t *Try) error {
 	r.lastErr = failure.Err
 	if t.answerLost || failure.MayBeStored {
 		r.mayBeStored, r.put.mayBeStored = true, r.put.putID != 0
-		failure.Passes = r.put.RetryPolicy == RetryEvenIfUnknown
+		failure.Passes = r.put.RetryPolicy == RetryEvenIfUnknown ||
+			r.put.RetryPolicy == RetryWhileNotStored && errors.Is(t.err, sendgroup.ErrEpochEnded)
 	}
 	switch {
 	case !failure.Passes:
@@ -137,13 +125,9 @@ func (r *putRetrier) try(ctx context.Context) (*Try, error) {
 
 // awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
 func (r *putRetrier) awaitEarlierPuts(ctx context.Context) (*storageLink, error) {
-	shard := int(r.put.ShardKey % r.linksPerStorage)
-	if r.put.isLarge() {
-		shard = largePutShard
-	}
 	began := time.Now()
 	for awaited := (*storageLink)(nil); ctx.Err() == nil; {
-		l, err := r.linkToMaster(shard)
+		l, err := r.linkToMaster(r.shard())
 		if err != nil {
 			return nil, err
 		}
@@ -156,12 +140,30 @@ func (r *putRetrier) awaitEarlierPuts(ctx context.Context) (*storageLink, error)
 		r.put.OrderTicket.To(l.addr)
 		if awaited = l; errors.Is(r.put.OrderTicket.AwaitOrMove(ctx, l), turn.ErrMoved) {
 			awaited = nil
-			r.masterSearch.Waited(began, r.lastErr, nil)
+			if ahead := r.linkAhead(); ahead == nil || ahead.addr != l.addr {
+				r.masterSearch.Waited(began, r.lastErr, nil)
+			}
 		}
 	}
 	err := asCallError(ctx.Err())
 	r.masterSearch.Waited(began, r.lastErr, err)
 	return nil, err
+}
+
+// shard chooses among the links to a storage. A change of the link waits for the answers to the earlier puts, so a
+// small put follows them on the link for large puts for as long as its sender has a large put under way.
+func (r *putRetrier) shard() int {
+	ahead := r.linkAhead()
+	if r.put.isLarge() || ahead != nil && ahead.shard == largePutShard && r.hasLargePuts(r.put.ShardKey) {
+		return largePutShard
+	}
+	return int(r.put.ShardKey % r.linksPerStorage)
+}
+
+// linkAhead returns the link that has the sender's previous put, or nil.
+func (r *putRetrier) linkAhead() *storageLink {
+	l, _ := r.put.OrderTicket.StreamAhead().(*storageLink)
+	return l
 }
 
 // tryUnary makes one try by a call of Put or PutBatch, for a storage that refuses SendGroups.

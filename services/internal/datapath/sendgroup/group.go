@@ -21,6 +21,11 @@ const MaxMessages = 4096
 // ErrNotNext is the outcome of a send that was not stored, because the send that it must follow is not in the log.
 var ErrNotNext = errdefs.New(errdefs.Aborted, "SEND_NOT_NEXT", "the send before this one is not in the log")
 
+// ErrEpochEnded is the outcome of a send that was in the log, but not confirmed, when its master lost the role. The
+// next master may lack the send. By its class, the proxies of all releases take it for an answer that was lost.
+var ErrEpochEnded = errdefs.New(errdefs.Unknown, "SEND_EPOCH_ENDED",
+	"the master lost its role before the message was confirmed").WithRemedy("send the message again")
+
 // Send is one try to store a message or a batch.
 type Send struct {
 	// Number grows with each send of a session, from 1 on.

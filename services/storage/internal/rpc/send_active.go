@@ -30,7 +30,7 @@ func (s *Sends) activate(
 ) []store.Message {
 	a.number, a.after, a.count = send.Number, send.PredecessorNumber, len(send.Messages)
 	a.Context, a.IsBatch = ctx, send.IsBatch
-	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, NonBlocking: true}
+	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, NonBlocking: true, AwaitSlaves: s.o.AutoFailover}
 	method := s.put
 	if send.IsBatch {
 		method = s.putBatch
@@ -90,6 +90,9 @@ func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
 	if a.span != nil {
 		linkTrace(a.Context, a.count == 1, o.Results...)
 		tracing.End(a.span, o.Err)
+	}
+	if a.Err == nil && a.Pending.OutlivedEpoch() { // Clients would take its status for a promise that it is stored.
+		o.Results, o.Err = nil, sendgroup.ErrEpochEnded
 	}
 	return o
 }

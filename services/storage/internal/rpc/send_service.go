@@ -28,6 +28,9 @@ const closingTime = 2 * time.Second
 type SendOptions struct {
 	// MaxRequest is the size of the largest request that the server takes, bytes.
 	MaxRequest int
+	// AutoFailover says that slaves that have just left may be electing another master. A send that is in the log
+	// then waits for them or for the end of the epoch, as its client would take SLAVE_NOT_AVAILABLE for stored.
+	AutoFailover bool
 	// Tracer makes the spans of recorded sends; nil: there are none.
 	Tracer trace.TracerProvider
 	// Log gets the stack of a panic; nil: the default logger does.

@@ -32,6 +32,12 @@ func (s *Store) finish(ctx context.Context, p *Pending) error {
 	return nil
 }
 
+// OutlivedEpoch reports whether a finished put is unconfirmed and its epoch has ended, so that it may be truncated.
+func (p *Pending) OutlivedEpoch() bool {
+	return p.Status != PutOK && p.Offset >= 0 &&
+		(p.acked != nil && p.acked.Err() != nil || p.flushed != nil && p.flushed.Err() != nil)
+}
+
 func (s *Store) wait(ctx context.Context, p *Pending) error {
 	if trace.SpanFromContext(ctx).IsRecording() {
 		return s.waitTraced(ctx, p)
@@ -65,7 +71,7 @@ func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 	if p.acked.Load() >= p.next {
 		return nil
 	}
-	if n := p.replicas.InSync(); n < p.acks && (s.o.ExpectsSlaves == nil || !s.o.ExpectsSlaves()) {
+	if n := p.replicas.InSync(); n < p.acks && !p.awaitsSlaves && (s.o.ExpectsSlaves == nil || !s.o.ExpectsSlaves()) {
 		p.Status = SlaveNotAvailable
 		p.Err = errTooFew.With("in_sync", n).With("required", p.acks)
 		return nil

@@ -56,6 +56,8 @@ type Wait struct {
 	Early interface{ Appended() }
 	// NonBlocking refuses a put with ErrWouldWait if its append would wait for anything but the disk.
 	NonBlocking bool
+	// AwaitSlaves keeps a put waiting although too few slaves are in sync.
+	AwaitSlaves bool
 }
 
 // appended informs Early.
@@ -87,9 +89,10 @@ type Pending struct {
 	// Batch has the result of each message after BeginBatch and Finish.
 	Batch []Result
 
-	next     int64 // end of what must be flushed and acked, bytes
-	acks     int
-	replicas Replicas // the replicas that confirm the put
+	next         int64 // end of what must be flushed and acked, bytes
+	acks         int
+	awaitsSlaves bool     // See Wait.AwaitSlaves.
+	replicas     Replicas // the replicas that confirm the put
 	// The marks of the epoch that took the message: another epoch's watermarks may pass next with other bytes.
 	flushed, acked *watermark.Mark // nil: not waited for
 	began          time.Time       // when the waits before the append were over
@@ -163,7 +166,7 @@ func (s *Store) planWaits(ctx context.Context, p *Pending, w Wait, noWait bool) 
 	if err := s.checkWait(w); err != nil {
 		return err
 	}
-	p.Offset = -1
+	p.Offset, p.awaitsSlaves = -1, w.AwaitSlaves
 	if s.o.SyncFlush {
 		p.flushed = s.log.Flushed()
 	}
