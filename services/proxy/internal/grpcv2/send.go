@@ -65,20 +65,23 @@ func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendRe
 		return nil, err
 	}
 	entries := make([]*v2.SendResultEntry, len(messages))
-	for _, p := range parts {
-		err := s.store(ctx, t, p, messages, entries)
-		if err == nil {
-			continue
-		}
-		if len(parts) == 1 {
+	if len(parts) == 1 {
+		if err := s.store(ctx, t, parts[0], nil, messages, entries); err != nil {
 			return nil, err
 		}
-		for _, i := range p.places {
+		return entries, overall(entries)
+	}
+	route.SendInOrder(len(parts), func(n int, place *route.Place) {
+		err := s.store(ctx, t, parts[n], place, messages, entries)
+		if err == nil {
+			return
+		}
+		for _, i := range parts[n].places {
 			entries[i] = &v2.SendResultEntry{
 				Status: statusOf(err), MessageId: messages[i].GetSystemProperties().GetMessageId(),
 			}
 		}
-	}
+	})
 	return entries, overall(entries)
 }
 
@@ -91,12 +94,12 @@ func bodyBytes(messages []*v2.Message) (n int) {
 
 // store puts a part of the messages, and sets its entries unless it returns an error.
 func (s *Server) store(
-	ctx context.Context, t route.Topic, p part, messages []*v2.Message, entries []*v2.SendResultEntry,
+	ctx context.Context, t route.Topic, p part, place *route.Place, messages []*v2.Message, entries []*v2.SendResultEntry,
 ) error {
 	batch := route.Batch{
 		OrderingKey: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION,
 		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY,
-		KeyIsLiteTopic: p.kind == v2.MessageType_LITE,
+		KeyIsLiteTopic: p.kind == v2.MessageType_LITE, Place: place,
 	}
 	from, sender := bornHost(ctx), ""
 	if batch.Half {

@@ -29,6 +29,8 @@ type Batch struct {
 	SentAsBatch bool // The client has sent a batch, which may have a single message.
 	// OrderTicket is the ordering ticket that keeps the batch behind earlier ones of its sender. It may be nil.
 	OrderTicket *turn.Turn
+	// Place comes from SendInOrder, for a batch that gets its ticket only when its broker group is known.
+	Place *Place
 	// CPUShardKey spreads senders over the cores. FirstTry is the first try, if PrepareFirstTry has made one.
 	CPUShardKey uint32
 	FirstTry    *node.Try
@@ -226,6 +228,10 @@ const (
 func (b *Broker) put(
 	ctx context.Context, retries node.RetryPolicy, queue int32, batch Batch,
 ) (results []*client.Result, err error) {
+	if batch.Place != nil {
+		batch.OrderTicket, batch.CPUShardKey = batch.Place.takeTicket(b), batch.Place.shardKey
+		defer batch.OrderTicket.End()
+	}
 	for range newTopicTries {
 		results, err = b.DataPath.Append(ctx, batch.toPut(retries, queue))
 		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {
