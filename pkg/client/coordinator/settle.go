@@ -38,12 +38,13 @@ const (
 
 type report = configsyncv1.Settlement
 
-// reports gathers what callers report while a call of Settle is under way, for the next one.
+// reports gathers what callers report just after a call of Settle has begun, for the next one.
 type reports struct {
 	mu      sync.Mutex
 	rounds  []*round
-	sending bool
-	ride    *time.Timer // sends the rounds at last; nil: none waits for a ride
+	calls   []*settleCall // These are under way, the oldest first.
+	sending bool          // One goroutine takes the next rounds.
+	ride    *time.Timer   // sends the rounds at last; nil: none waits for a ride
 }
 
 // round is one call of Settle.
@@ -183,29 +184,38 @@ func (c *Client) sendWaiting() {
 	c.startSending()
 }
 
+// sendRounds sends the rounds in their order. If a call takes long, another goroutine goes on with the next rounds.
 func (c *Client) sendRounds() {
 	grpcx.GrowStack()
 	runtime.Gosched() // callers that are ready to run add their reports first
-	for q := &c.reports; ; {
-		q.mu.Lock()
-		if q.sending = len(q.rounds) > 0; !q.sending {
-			q.mu.Unlock()
+	for {
+		next, gatherTime := c.reports.beginCall()
+		if next == nil {
 			return
 		}
-		r := q.rounds[0]
-		q.rounds = slices.Delete(q.rounds, 0, 1)
-		q.mu.Unlock()
-		r.err = c.send(c.life, r)
-		close(r.done)
-		if r.err != nil {
-			c.postAgain(r)
+		c.background.Add(1)
+		successor := time.AfterFunc(gatherTime, func() {
+			defer c.background.Done()
+			c.sendRounds()
+		})
+		for r := next.round; r != nil; r = c.roundToRepeat(r) {
+			r.err = c.send(c.life, r)
+			close(r.done)
 		}
+		c.reports.endCall(next)
+		if !successor.Stop() {
+			return
+		}
+		c.background.Done()
 	}
 }
 
-// postAgain puts the reports of a failed round that no caller waits for in front of the others. Without them the
-// coordinator would hand out batches again that consumers are working on.
-func (c *Client) postAgain(r *round) {
+// roundToRepeat returns, after a pause, the reports of a failed round that no caller waits for, or else nil. Without
+// them the coordinator would hand out batches again that consumers are working on.
+func (c *Client) roundToRepeat(r *round) *round {
+	if r.err == nil {
+		return nil
+	}
 	posted := slices.DeleteFunc(slices.Clone(r.reports), func(x *report) bool { return x.GetOutcome() > returned })
 	if len(posted) < len(r.reports) { // not every client repeats an acknowledgement
 		c.journal.miss(time.Now())
@@ -216,11 +226,9 @@ func (c *Client) postAgain(r *round) {
 	case !passing || time.Since(r.since) > postFor || !backoff.Sleep(c.life, answerTime):
 		c.failed(r.err)
 	default:
-		q := &c.reports
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.rounds = slices.Insert(q.rounds, 0, &round{reports: posted, since: r.since, done: make(chan struct{})})
+		return &round{reports: posted, since: r.since, done: make(chan struct{})}
 	}
+	return nil
 }
 
 func (c *Client) send(ctx context.Context, r *round) error {
