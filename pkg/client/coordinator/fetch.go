@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -20,6 +21,9 @@ const (
 	maxGetBytes   = 1 << 20
 	maxGet        = 1024 // messages
 	maxScans      = 8    // reads beyond a run
+	// readingTime is the time after which a batch that has messages begins no further read. On a slow link or disk, the
+	// batch would otherwise outlast its lease or its caller, and all of it would be read again.
+	readingTime = time.Second
 )
 
 var errBehind = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a leased message").
@@ -46,10 +50,17 @@ type fetch struct {
 	back             []*report
 	ahead            map[*run]*client.GetResponse // the first read of a run, where it is made already
 	pending          []*run                       // these have met a message that waits for the archive
+	began            time.Time
+	outOfTime        bool // A run was left unfinished because of readingTime.
 }
 
 // all reads the runs, gives back what it has not read, and starts the copies. Messages may come with an error.
 func (f *fetch) all(ctx context.Context) (err error) {
+	if f.began = time.Now(); f.req.ReadTimeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), f.req.ReadTimeout)
+		defer cancel()
+	}
 	runs := f.lease.GetRuns()
 	f.spare = int(f.req.MaxMessages)
 	for _, r := range runs {
@@ -59,7 +70,7 @@ func (f *fetch) all(ctx context.Context) (err error) {
 	for stopped := false; len(runs) > 0; {
 		r := runs[0]
 		runs = runs[1:]
-		if stopped || f.bytes >= maxBatchBytes || f.followsPending(r) {
+		if stopped || f.outOfTime || f.bytes >= maxBatchBytes || f.followsPending(r) {
 			f.giveBack(r, r.GetQueueOffset())
 			continue
 		}
@@ -238,6 +249,10 @@ func (f *fetch) scan(ctx context.Context, r *run, gone *removed) (found []*clien
 				break
 			}
 		}
+		if f.bytes > 0 && !f.hasReadAhead(r, end) && time.Since(f.began) > readingTime {
+			f.outOfTime = true
+			break
+		}
 		if f.req.Match == nil {
 			want = min(want, int32(room-len(found)))
 		}
@@ -276,9 +291,13 @@ func (f *fetch) request(r *run, from int64, count int32) *client.GetRequest {
 	}
 }
 
+func (f *fetch) hasReadAhead(r *run, from int64) bool {
+	return f.ahead[r] != nil && from == r.GetQueueOffset()
+}
+
 func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp *client.GetResponse, err error) {
-	if resp = f.ahead[r]; resp != nil && from == r.GetQueueOffset() {
-		return resp, nil
+	if f.hasReadAhead(r, from) {
+		return f.ahead[r], nil
 	}
 	req := f.request(r, from, count)
 	err = f.c.atStorage(ctx, f.source(), func(m *master) (err error) {

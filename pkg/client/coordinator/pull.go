@@ -16,6 +16,9 @@ import (
 
 // This file is for proxies whose clients are pullers: they divide queues among themselves, and commit offsets.
 
+// pullRetryTime is how long a pull is repeated after failures. Its context may allow much more time for a slow read.
+const pullRetryTime = 2500 * time.Millisecond
+
 // PullerStream is a stream of RelayPullers whose first response has been read.
 type PullerStream = configsyncv1.CoordinatorService_RelayPullersClient
 
@@ -105,7 +108,7 @@ func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storage
 
 // Pull reads at a position that a coordinator has checked, from a slave where the master asks for that. It fails with
 // ErrOtherLog where the offset may mean other messages. inProcess returns nil unless the caller's process holds the
-// storage at the address.
+// storage at the address. An outage that lasts for 2.5 s is returned, as the position may need a new check by then.
 func (c *Client) Pull(
 	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
 ) (*storagev1.GetResponse, error) {
@@ -117,7 +120,7 @@ func (c *Client) PullWith(
 	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
 	opts ...grpc.CallOption,
 ) (resp *storagev1.GetResponse, err error) {
-	err = c.persist(ctx, sourceOf(by, by.StandIn), func(m *master) (err error) {
+	err = c.persistFor(ctx, pullRetryTime, sourceOf(by, by.StandIn), func(m *master) (err error) {
 		resp, err = c.get(ctx, m, req, inProcess(m.Addr), opts...)
 		return err
 	})

@@ -44,6 +44,9 @@ type Request struct {
 	MinConsumeTimeout time.Duration
 	// Wait is the longest wait for a message. It ends shortly before the deadline of the call.
 	Wait time.Duration
+	// ReadTimeout, unless it is 0, takes the place of the context once messages are leased. It is for a caller whose
+	// deadline is only meant to notice a silent coordinator.
+	ReadTimeout time.Duration
 	// Ordered hands out one batch at a time per queue, also where the group is not set to be orderly.
 	Ordered bool
 	// MaxAttempts is how often a message may fail before it is a dead letter; 0: as the group says; negative: any.
@@ -107,7 +110,7 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 		}
 		over := !time.Now().Before(effortEnd)
 		switch {
-		case ctx.Err() != nil:
+		case ctx.Err() != nil && (r.ReadTimeout == 0 || len(b.Messages) == 0):
 			b.Done(0)
 			return nil, ctx.Err()
 		case len(b.Messages)+len(b.LostLiteTopics) > 0, len(lease.GetRuns()) == 0, over && err == nil:

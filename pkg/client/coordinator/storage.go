@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -81,9 +82,15 @@ func (c *Client) atStorage(ctx context.Context, s source, f func(*master) error)
 
 // persist is atStorage that goes on over outages, and until the storage knows a topic that was just created.
 func (c *Client) persist(ctx context.Context, s source, f func(*master) error) error {
+	return c.persistFor(ctx, math.MaxInt64, s, f)
+}
+
+// persistFor is persist that gives up at the first failure after a time.
+func (c *Client) persistFor(ctx context.Context, limit time.Duration, s source, f func(*master) error) error {
+	began := time.Now()
 	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: nodes.LongestPause}); ; {
 		err := c.atStorage(ctx, s, f)
-		if !outage(err) && errdefs.ReasonOf(err) != ErrTopicNotFound.Reason || !pause.Wait(ctx) {
+		if !outage(err) && errdefs.ReasonOf(err) != ErrTopicNotFound.Reason || time.Since(began) > limit || !pause.Wait(ctx) {
 			return err
 		}
 	}

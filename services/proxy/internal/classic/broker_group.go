@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
@@ -37,6 +38,7 @@ type Broker struct {
 	committer                *offsetCommitter
 	queueEnds                queueEnds
 	closedConnProgress       closedConnProgress
+	backlogWindow            *semaphore.Weighted
 
 	firstClassicUse     *syncx.Event
 	reportWakeup        syncx.Wakeup // wakes reportToCoordinator when there is something to report
@@ -47,7 +49,7 @@ type Broker struct {
 
 func newBroker(s *Server, routed *route.Broker) *Broker {
 	b := &Broker{
-		Broker: routed, server: s, firstClassicUse: syncx.NewEvent(),
+		Broker: routed, server: s, firstClassicUse: syncx.NewEvent(), backlogWindow: semaphore.NewWeighted(backlogWindow),
 		reportWakeup: syncx.NewWakeup(), notesToOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
 	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues =

@@ -44,6 +44,8 @@ type cursor struct {
 	lastReadHadGzip atomic.Bool  // its last read had bodies to unpack
 	pendingPulls    atomic.Int32 // counts the unanswered pulls
 	checkLock       syncx.Lock   // held during a check, and while a commit lowers the offset
+	// expectedReadBytes is the size of the last read that had to wait for the storage, or 0.
+	expectedReadBytes atomic.Int32
 
 	mu          sync.Mutex // guards the following fields; no other lock is taken under it
 	position    position.Position

@@ -2,6 +2,7 @@ package classic
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -14,6 +15,7 @@ import (
 type readState struct {
 	reservedBytes int         // bytes of the connection's budget
 	hasReadSlot   bool        // it counts among the parallelReads of its connection
+	windowBytes   int64       // bytes of the broker group's backlogWindow
 	wakeRound     *wakeRound  // lets the pull share a read with others; nil: it reads alone
 	prefetched    *readResult // the result of a read that was made for it
 }
@@ -30,6 +32,9 @@ func (p *pull) readAndEncode(sub *subscription, by *coordinator.Serving) (_ Code
 	e := p.conn.newRecordEncoder(p.broker)
 	e.onlyIPv4 = p.request.Language == frame.CPP
 	got, err := p.fetchRecords(sub, by, e.bufferPadding())
+	if errors.Is(err, errMissedTurn) && p.longPollTime > 0 && !p.conn.server.isResumeThrottled() {
+		return pullRetry, nil, 0, nil // After an error the client would pause.
+	}
 	if err != nil {
 		return SystemError, nil, 0, err
 	}
@@ -65,25 +70,30 @@ func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room nod
 	if err != nil {
 		return node.ReadResult{}, err
 	}
-	ctx, from := p.conn.server.pullContext(), p.broker.DataPath.ConsumeClient
-	if err := p.reserveMemory(ctx); err != nil {
+	if err := p.reserveMemory(by); err != nil {
 		return node.ReadResult{}, err
 	}
+	from := p.broker.DataPath.ConsumeClient
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
-		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.ReadResult, error) {
-			return p.authorizeRecords(from.ReadUnbuffered(ctx, by, req, room))
-		})
+		read := func(req *storagev1.GetRequest) (node.ReadResult, error) {
+			return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (node.ReadResult, error) {
+				return from.ReadUnbuffered(ctx, by, req, room)
+			}))
+		}
+		return readFiltered(p.conn.server.pullContext(), p.storageRequest(key), selector, read)
 	case p.prefetched != nil && p.prefetched.key == key:
 		return p.authorizeRecords(p.prefetched.records, p.prefetched.err)
 	case !p.mustNotBlock:
-		return p.authorizeRecords(from.Read(ctx, by, p.storageRequest(key), room))
+		return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (node.ReadResult, error) {
+			return from.Read(ctx, by, p.storageRequest(key), room)
+		}))
 	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.joinSharedRead(p, key, by):
 		return node.ReadResult{}, errSharesRead
 	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
 		return node.ReadResult{}, errMustWait
 	default:
-		if got, ok := from.ReadAtOnce(ctx, by, p.storageRequest(key), room); ok {
+		if got, ok := from.ReadAtOnce(p.conn.server.pullContext(), by, p.storageRequest(key), room); ok {
 			return p.authorizeRecords(got, nil)
 		}
 		return node.ReadResult{}, errMustWait
@@ -157,64 +167,6 @@ func (p *pull) advanceOffset(resp *storagev1.GetResponse, count int) Code {
 		return pullRetry
 	}
 	return pullNotFound
-}
-
-// reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that
-// cannot wait needs no slot, so cold reads do not hold it up.
-func (p *pull) reserveMemory(ctx context.Context) error {
-	if p.reservedBytes > 0 {
-		return nil
-	}
-	c, giveUp, failure := p.conn, alreadyClosed, error(errMustWait)
-	if !p.mustNotBlock {
-		select {
-		case c.storageReadSlots <- struct{}{}:
-			p.hasReadSlot, giveUp, failure = true, ctx.Done(), errBusy
-		case <-ctx.Done():
-			return errBusy.WithMsg("the pulls of this connection are not answered in time")
-		}
-	}
-	switch {
-	case !c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls }):
-		return failure
-	case p.maxBytes > minPullBytes && c.tryChargeMemory(int(p.maxBytes)):
-		p.reservedBytes = int(p.maxBytes)
-	case c.tryChargeMemory(minPullBytes):
-		p.reservedBytes = minPullBytes
-	default:
-		return failure
-	}
-	return nil
-}
-
-// alreadyClosed ends a wait before it begins.
-var alreadyClosed = func() <-chan struct{} {
-	ch := make(chan struct{})
-	close(ch)
-	return ch
-}()
-
-// tryTakeReadSlot takes a connection's read slot if one is free. With it, the pull may keep memory beyond this step.
-func (p *pull) tryTakeReadSlot() bool {
-	if !p.hasReadSlot {
-		select {
-		case p.conn.storageReadSlots <- struct{}{}:
-			p.hasReadSlot = true
-		default:
-		}
-	}
-	return p.hasReadSlot
-}
-
-// releaseReadResources gives back what the pull has held for a read.
-func (p *pull) releaseReadResources() {
-	if p.reservedBytes > 0 {
-		p.conn.tryChargeMemory(-p.reservedBytes)
-	}
-	if p.hasReadSlot {
-		<-p.conn.storageReadSlots
-	}
-	p.readState = readState{}
 }
 
 // groupForStats returns the consumer group in whose statistics a pull counts. The pulls of tools count in none.

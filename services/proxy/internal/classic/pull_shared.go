@@ -1,6 +1,8 @@
 package classic
 
 import (
+	"context"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
@@ -68,9 +70,8 @@ func (r *wakeRound) joinSharedRead(p *pull, key sharedReadKey, by *coordinator.S
 // startReads makes the shared reads that need no wait, and gives each of the others to a worker.
 func (r *wakeRound) startReads(answers *answerFlusher) {
 	for _, j := range r.reads {
-		b := j.pulls[0].broker
-		ctx := b.server.pullContext()
-		if got, ok := b.DataPath.ReadAtOnce(ctx, j.servingCoordinator, j.req, node.Padding{}); ok {
+		b, by := j.pulls[0].broker, j.servingCoordinator
+		if got, ok := b.DataPath.ReadAtOnce(b.server.pullContext(), by, j.req, node.Padding{}); ok {
 			j.records = got
 			j.resumePulls(answers)
 			continue
@@ -78,7 +79,9 @@ func (r *wakeRound) startReads(answers *answerFlusher) {
 		b.server.runPullOnWorker(func() {
 			var answers answerFlusher
 			defer answers.flush()
-			j.records, j.err = b.DataPath.ReadUnbuffered(ctx, j.servingCoordinator, j.req, node.Padding{})
+			j.records, j.err = j.pulls[0].readPatiently(by, func(ctx context.Context) (node.ReadResult, error) {
+				return b.DataPath.ReadUnbuffered(ctx, by, j.req, node.Padding{})
+			})
 			j.resumePulls(&answers)
 		})
 	}

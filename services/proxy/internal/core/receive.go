@@ -15,6 +15,8 @@ import (
 const (
 	// pollTimeout bounds a receive without a wait at one of several broker groups.
 	pollTimeout = time.Second
+	// pollReadTimeout is the time for reading what such a receive has leased. A large message needs it on a thin link.
+	pollReadTimeout = 5 * time.Second
 	// answerTime is what a wait at several leaves of its deadline.
 	answerTime = 300 * time.Millisecond
 	// renewalTime is how long RocketMQ's proxy keeps a message for a push consumer, whatever its group's consume timeout.
@@ -114,7 +116,9 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 func (r *receive) poll(ctx context.Context, b *route.Broker) (Batch, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
 	defer cancel()
-	return r.at(ctx, b, 0)
+	patient := *r
+	patient.request.ReadTimeout = pollReadTimeout
+	return patient.at(ctx, b, 0)
 }
 
 // sources returns the broker groups to receive from, at least one.

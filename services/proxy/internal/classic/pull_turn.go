@@ -1,0 +1,189 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+)
+
+// This file decides when a pull may read, and for how long. Reads share a link or a disk, so too many at once would all
+// run out of time. A pull therefore waits for its turn, and the time of its read begins only then.
+
+const (
+	// backlogWindow bounds the expected bytes of the reads of backlogs that are under way at one broker group. A link of
+	// 5 MB/s carries them in half of readGrace.
+	backlogWindow = 16 << 20
+	// smallRead is the expected size below which a read does not wait for that window.
+	smallRead = 32 << 10
+	// readGrace is how long a read may outlast its pull's wait. RocketMQ's clients allow at least 7.5 s.
+	readGrace = 7 * time.Second
+)
+
+// errMissedTurn says that a pull has waited in vain for its turn, or that its checks have become outdated meanwhile.
+var errMissedTurn = fmt.Errorf("the pulls of this connection are not answered in time: %w", errBusy)
+
+// waitEnd returns how long the pull may wait if it begins to wait now.
+func (p *pull) waitEnd() time.Time {
+	return time.Now().Add(max(requestTimeout, time.Until(p.pollDeadline)))
+}
+
+// isStillServedBy reports whether a read that a coordinator has allowed is still of use. Any goroutine may call it.
+func (c *cursor) isStillServedBy(by *coordinator.Serving) bool {
+	if by.StandIn == nil && c.broker.Down() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.group == toolsGroup || c.checkedBy == by && !c.position.NeedsCheck()
+}
+
+// whileUseful returns a context that lasts for requestTimeout, and then for as long as useful says, up to a deadline.
+// So slow progress is not thrown away, and an outage still holds up no pull for long.
+func whileUseful(deadline time.Time, useful func() bool) (context.Context, func()) {
+	ctx, cancel := context.WithDeadline(tracing.Untraced(context.Background()), deadline)
+	first := time.AfterFunc(requestTimeout, func() {
+		defer cancel()
+		for ctx.Err() == nil && useful() {
+			backoff.Sleep(ctx, outagePause)
+		}
+	})
+	return ctx, func() {
+		first.Stop()
+		cancel()
+	}
+}
+
+// readPatiently gives a read that may wait its context, and remembers its size for the queue's next turn.
+func (p *pull) readPatiently(
+	by *coordinator.Serving, read func(context.Context) (node.ReadResult, error),
+) (node.ReadResult, error) {
+	deadline := p.waitEnd().Add(readGrace)
+	ctx, end := whileUseful(deadline, func() bool { return p.interruptionError() == nil && p.cursor.isStillServedBy(by) })
+	defer end()
+	got, err := read(ctx)
+	switch {
+	case err == nil:
+		p.cursor.expectedReadBytes.Store(int32(min(max(got.RecordBytes(), 1), backlogWindow)))
+	case errors.Is(err, context.Canceled):
+		err = context.DeadlineExceeded // It counts as an outage.
+	case time.Until(deadline) < outagePause: // The messages may be much larger than expected.
+		p.cursor.expectedReadBytes.Store(backlogWindow / 4)
+	}
+	return got, err
+}
+
+// awaitTurn waits until the connection has a free slot, its client has read most of its answers, and the broker group's
+// window has room. Pulls get their turns in the order in which they have come.
+func (p *pull) awaitTurn(by *coordinator.Serving) error {
+	c, began, deadline := p.conn, time.Now(), p.waitEnd()
+	ctx, end := whileUseful(deadline, func() bool {
+		return p.interruptionError() == nil && p.cursor.isStillServedBy(by) &&
+			!c.server.isResumeThrottled() && !c.server.shortensLongPolls.Load()
+	})
+	defer end()
+	select {
+	case c.storageReadSlots <- struct{}{}:
+		p.hasReadSlot = true
+	case <-ctx.Done():
+		return errMissedTurn
+	}
+	if !c.awaitRoomForAnswer(ctx.Done()) {
+		return errBusy
+	}
+	if size := p.expectedBacklogBytes(); size >= smallRead {
+		if p.broker.backlogWindow.Acquire(ctx, size) != nil {
+			return errMissedTurn
+		}
+		p.windowBytes = size
+	}
+	waited := time.Since(began)
+	// Late pulls read less, so that the turns of all queues fit into the time for which their pulls can wait.
+	if waited > deadline.Sub(began)*2/3 {
+		p.maxBytes = min(p.maxBytes, minPullBytes/4)
+	}
+	switch {
+	case waited < requestTimeout:
+		return nil
+	case !p.cursor.isStillServedBy(by):
+		return errMissedTurn
+	}
+	return p.request.stillAuthorized()
+}
+
+// expectedBacklogBytes estimates the size of the pull's read. It is 0 for a consumer that lacks only the last message.
+func (p *pull) expectedBacklogBytes() int64 {
+	if p.queueBounds.max == p.nextOffset+1 {
+		return 0
+	}
+	return int64(cmp.Or(p.cursor.expectedReadBytes.Load(), minPullBytes))
+}
+
+func (c *conn) awaitRoomForAnswer(giveUp <-chan struct{}) bool {
+	return c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls })
+}
+
+// reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that
+// cannot wait needs no turn, so cold reads do not hold it up.
+func (p *pull) reserveMemory(by *coordinator.Serving) error {
+	if p.reservedBytes > 0 {
+		return nil
+	}
+	c, failure := p.conn, error(errMustWait)
+	if !p.mustNotBlock {
+		if err := p.awaitTurn(by); err != nil {
+			return err
+		}
+		failure = errBusy
+	}
+	switch {
+	case p.mustNotBlock && !c.awaitRoomForAnswer(alreadyClosed):
+		return failure
+	case p.maxBytes > minPullBytes && c.tryChargeMemory(int(p.maxBytes)):
+		p.reservedBytes = int(p.maxBytes)
+	case c.tryChargeMemory(minPullBytes):
+		p.reservedBytes = minPullBytes
+	default:
+		return failure
+	}
+	return nil
+}
+
+// alreadyClosed ends a wait before it begins.
+var alreadyClosed = func() <-chan struct{} {
+	ch := make(chan struct{})
+	close(ch)
+	return ch
+}()
+
+// tryTakeReadSlot takes a connection's read slot if one is free. With it, the pull may keep memory beyond this step.
+func (p *pull) tryTakeReadSlot() bool {
+	if !p.hasReadSlot {
+		select {
+		case p.conn.storageReadSlots <- struct{}{}:
+			p.hasReadSlot = true
+		default:
+		}
+	}
+	return p.hasReadSlot
+}
+
+// releaseReadResources gives back what the pull has held for a read.
+func (p *pull) releaseReadResources() {
+	if p.reservedBytes > 0 {
+		p.conn.tryChargeMemory(-p.reservedBytes)
+	}
+	if p.windowBytes > 0 {
+		p.broker.backlogWindow.Release(p.windowBytes)
+	}
+	if p.hasReadSlot {
+		<-p.conn.storageReadSlots
+	}
+	p.readState = readState{}
+}
