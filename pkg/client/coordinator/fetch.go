@@ -51,17 +51,18 @@ type fetch struct {
 	ahead            map[*run]*client.GetResponse // the first read of a run, where it is made already
 	pending          []*run                       // these have met a message that waits for the archive
 	began            time.Time
-	outOfTime        bool // A run was left unfinished because of readingTime.
+	unfinished       []*run // these are pending, or readingTime has ended them
 }
 
 // all reads the runs, gives back what it has not read, and starts the copies. Messages may come with an error.
 func (f *fetch) all(ctx context.Context) (err error) {
-	if f.began = time.Now(); f.req.ReadTimeout > 0 {
+	runs := f.lease.GetRuns()
+	if len(runs) > 0 && f.req.BeginRead != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), f.req.ReadTimeout)
+		ctx, cancel = f.req.BeginRead()
 		defer cancel()
 	}
-	runs := f.lease.GetRuns()
+	f.began = time.Now()
 	f.spare = int(f.req.MaxMessages)
 	for _, r := range runs {
 		f.spare -= int(r.GetCount())
@@ -70,7 +71,7 @@ func (f *fetch) all(ctx context.Context) (err error) {
 	for stopped := false; len(runs) > 0; {
 		r := runs[0]
 		runs = runs[1:]
-		if stopped || f.outOfTime || f.bytes >= maxBatchBytes || f.followsPending(r) {
+		if stopped || f.bytes >= maxBatchBytes || f.followsUnfinished(r) {
 			f.giveBack(r, r.GetQueueOffset())
 			continue
 		}
@@ -100,9 +101,9 @@ func (f *fetch) all(ctx context.Context) (err error) {
 	return err
 }
 
-// followsPending reports whether an earlier run of the same queue waits for the archive. Nothing may overtake it.
-func (f *fetch) followsPending(r *run) bool {
-	return slices.ContainsFunc(f.pending, func(other *run) bool {
+// followsUnfinished reports whether an earlier run of the same queue was not read to its end. Nothing may overtake it.
+func (f *fetch) followsUnfinished(r *run) bool {
+	return slices.ContainsFunc(f.unfinished, func(other *run) bool {
 		return other.GetSource() == r.GetSource() && other.GetQueueId() == r.GetQueueId()
 	})
 }
@@ -250,7 +251,7 @@ func (f *fetch) scan(ctx context.Context, r *run, gone *removed) (found []*clien
 			}
 		}
 		if f.bytes > 0 && !f.hasReadAhead(r, end) && time.Since(f.began) > readingTime {
-			f.outOfTime = true
+			f.unfinished = append(f.unfinished, r)
 			break
 		}
 		if f.req.Match == nil {
@@ -262,7 +263,7 @@ func (f *fetch) scan(ctx context.Context, r *run, gone *removed) (found []*clien
 		}
 		switch {
 		case isPending(resp):
-			f.pending = append(f.pending, r)
+			f.pending, f.unfinished = append(f.pending, r), append(f.unfinished, r)
 			return found, end, nil
 		case resp.GetGap() && gone.gapEnd == 0:
 			gone.gapBegin, gone.gapEnd = end, resp.GetNextQueueOffset()

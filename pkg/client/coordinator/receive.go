@@ -44,9 +44,9 @@ type Request struct {
 	MinConsumeTimeout time.Duration
 	// Wait is the longest wait for a message. It ends shortly before the deadline of the call.
 	Wait time.Duration
-	// ReadTimeout, unless it is 0, takes the place of the context once messages are leased. It is for a caller whose
-	// deadline is only meant to notice a silent coordinator.
-	ReadTimeout time.Duration
+	// BeginRead may be nil. It is called when messages are leased, may wait, and returns the context in which they are
+	// read. The context of the call then bounds only the lease.
+	BeginRead func() (context.Context, context.CancelFunc)
 	// Ordered hands out one batch at a time per queue, also where the group is not set to be orderly.
 	Ordered bool
 	// MaxAttempts is how often a message may fail before it is a dead letter; 0: as the group says; negative: any.
@@ -110,7 +110,7 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 		}
 		over := !time.Now().Before(effortEnd)
 		switch {
-		case ctx.Err() != nil && (r.ReadTimeout == 0 || len(b.Messages) == 0):
+		case ctx.Err() != nil && r.BeginRead == nil:
 			b.Done(0)
 			return nil, ctx.Err()
 		case len(b.Messages)+len(b.LostLiteTopics) > 0, len(lease.GetRuns()) == 0, over && err == nil:

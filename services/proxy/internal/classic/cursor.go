@@ -44,7 +44,7 @@ type cursor struct {
 	lastReadHadGzip atomic.Bool  // its last read had bodies to unpack
 	pendingPulls    atomic.Int32 // counts the unanswered pulls
 	checkLock       syncx.Lock   // held during a check, and while a commit lowers the offset
-	// expectedReadBytes is the size of the last read that had to wait for the storage, or 0.
+	// expectedReadBytes is what its next read takes of the broker group's backlogWindow; 0 means that it is unknown.
 	expectedReadBytes atomic.Int32
 
 	mu          sync.Mutex // guards the following fields; no other lock is taken under it

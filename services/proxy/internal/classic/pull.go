@@ -343,6 +343,7 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	case sub == nil || st.blockedByGRPC || state == position.Waiting:
 		return SystemError, nil, errPullNotReady
 	case idle:
+		cursor.markCaughtUp()
 		return pullNotFound, nil, nil
 	}
 	c, body, count, err := p.readAndEncode(sub, by)

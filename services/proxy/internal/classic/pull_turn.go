@@ -18,8 +18,8 @@ import (
 
 const (
 	// backlogWindow bounds the expected bytes of the reads of backlogs that are under way at one broker group. A link of
-	// 5 MB/s carries them in half of readGrace.
-	backlogWindow = 16 << 20
+	// 5 MB/s carries them before a read at a slave is given up.
+	backlogWindow = 8 << 20
 	// smallRead is the expected size below which a read does not wait for that window.
 	smallRead = 32 << 10
 	// readGrace is how long a read may outlast its pull's wait. RocketMQ's clients allow at least 7.5 s.
@@ -29,9 +29,9 @@ const (
 // errMissedTurn says that a pull has waited in vain for its turn, or that its checks have become outdated meanwhile.
 var errMissedTurn = fmt.Errorf("the pulls of this connection are not answered in time: %w", errBusy)
 
-// waitEnd returns how long the pull may wait if it begins to wait now.
+// waitEnd returns until when the pull may wait for its turn.
 func (p *pull) waitEnd() time.Time {
-	return time.Now().Add(max(requestTimeout, time.Until(p.pollDeadline)))
+	return p.stepStartedAt.Add(max(requestTimeout, p.pollDeadline.Sub(p.stepStartedAt)))
 }
 
 // isStillServedBy reports whether a read that a coordinator has allowed is still of use. Any goroutine may call it.
@@ -69,12 +69,14 @@ func (p *pull) readPatiently(
 	defer end()
 	got, err := read(ctx)
 	switch {
+	case err == nil && got.GetNextQueueOffset() >= got.GetMaxQueueOffset():
+		p.cursor.markCaughtUp()
 	case err == nil:
 		p.cursor.expectedReadBytes.Store(int32(min(max(got.RecordBytes(), 1), backlogWindow)))
 	case errors.Is(err, context.Canceled):
 		err = context.DeadlineExceeded // It counts as an outage.
 	case time.Until(deadline) < outagePause: // The messages may be much larger than expected.
-		p.cursor.expectedReadBytes.Store(backlogWindow / 4)
+		p.cursor.expectedReadBytes.Store(backlogWindow / 2)
 	}
 	return got, err
 }
@@ -97,7 +99,7 @@ func (p *pull) awaitTurn(by *coordinator.Serving) error {
 	if !c.awaitRoomForAnswer(ctx.Done()) {
 		return errBusy
 	}
-	if size := p.expectedBacklogBytes(); size >= smallRead {
+	if size := int64(cmp.Or(p.cursor.expectedReadBytes.Load(), minPullBytes)); size >= smallRead {
 		if p.broker.backlogWindow.Acquire(ctx, size) != nil {
 			return errMissedTurn
 		}
@@ -117,13 +119,8 @@ func (p *pull) awaitTurn(by *coordinator.Serving) error {
 	return p.request.stillAuthorized()
 }
 
-// expectedBacklogBytes estimates the size of the pull's read. It is 0 for a consumer that lacks only the last message.
-func (p *pull) expectedBacklogBytes() int64 {
-	if p.queueBounds.max == p.nextOffset+1 {
-		return 0
-	}
-	return int64(cmp.Or(p.cursor.expectedReadBytes.Load(), minPullBytes))
-}
+// markCaughtUp keeps the next read of a queue from waiting for the backlogs of other consumers.
+func (c *cursor) markCaughtUp() { c.expectedReadBytes.Store(1) }
 
 func (c *conn) awaitRoomForAnswer(giveUp <-chan struct{}) bool {
 	return c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls })

@@ -2,10 +2,13 @@ package core
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -13,6 +16,42 @@ import (
 // headStart is how long the first broker group of a receive is asked alone. It usually has messages, and what the
 // others lease meanwhile would have to be given back.
 const headStart = 100 * time.Millisecond
+
+const (
+	// pollReadTimeout is the time for reading what a poll has leased. A large message needs it on a thin link.
+	pollReadTimeout = 5 * time.Second
+	// readHeadStart is how long a poll waits for the read of another poll, whose storage may hang.
+	readHeadStart = 2 * time.Second
+)
+
+// pollAll returns the first batch that the broker groups have at once. They lease side by side but read in turn, so
+// that no messages cross a link only to be given back.
+func (r *receive) pollAll(ctx context.Context, t *turns, brokers []*route.Broker) (_ Batch, found bool) {
+	ctx, endReads := context.WithCancel(ctx)
+	defer endReads()
+	reading := semaphore.NewWeighted(1)
+	return t.firstBatch(ctx, brokers, func(ctx context.Context, b *route.Broker) (Batch, error) {
+		poll, hasTurn := *r, false
+		poll.request.BeginRead = func() (context.Context, context.CancelFunc) {
+			wait, cancel := context.WithTimeout(ctx, readHeadStart)
+			defer cancel()
+			hasTurn = hasTurn || reading.Acquire(wait, 1) == nil
+			limit := pollReadTimeout
+			if deadline, ok := ctx.Deadline(); ok {
+				limit = min(limit, time.Until(deadline)*3/4)
+			}
+			return context.WithTimeout(ctx, limit)
+		}
+		// The lease does not end with ctx, as a cancelled lease could hide messages for 10 s.
+		lease, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
+		defer cancel()
+		batch, err := poll.at(lease, b, 0)
+		if hasTurn && err != nil {
+			reading.Release(1)
+		}
+		return batch, err
+	})
+}
 
 // consumerKey names one client in one subscription.
 type consumerKey struct {
@@ -66,7 +105,7 @@ func (t *turns) headStartOf(b *route.Broker) time.Duration {
 func (t *turns) notePoll(b *route.Broker, took time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if err != nil {
+	if err != nil && !errors.Is(err, context.Canceled) { // Only a poll that has leased messages is cancelled.
 		delete(t.took, b)
 		return
 	}

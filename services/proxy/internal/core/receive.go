@@ -13,10 +13,8 @@ import (
 )
 
 const (
-	// pollTimeout bounds a receive without a wait at one of several broker groups.
+	// pollTimeout bounds a lease without a wait at one of several broker groups.
 	pollTimeout = time.Second
-	// pollReadTimeout is the time for reading what such a receive has leased. A large message needs it on a thin link.
-	pollReadTimeout = 5 * time.Second
 	// answerTime is what a wait at several leaves of its deadline.
 	answerTime = 300 * time.Millisecond
 	// renewalTime is how long RocketMQ's proxy keeps a message for a push consumer, whatever its group's consume timeout.
@@ -99,7 +97,7 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	brokers = turns.next(brokers)
 	// A wait that an earlier receive has left at a broker group would have ended if there were messages.
 	unknown := slices.DeleteFunc(brokers, func(b *route.Broker) bool { return c.waits.has(r, b) })
-	if batch, found := turns.firstBatch(ctx, unknown, r.poll); found {
+	if batch, found := r.pollAll(ctx, turns, unknown); found {
 		return batch, nil
 	}
 	brokers = r.sources(named) // without those that have just failed
@@ -110,15 +108,6 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 		return r.at(ctx, brokers[0], 0) // says why there is nothing
 	}
 	return c.waits.atAll(ctx, r, brokers, end)
-}
-
-// poll receives without a wait. It does not end with ctx, as a cancelled lease could hide messages for 10 s.
-func (r *receive) poll(ctx context.Context, b *route.Broker) (Batch, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
-	defer cancel()
-	patient := *r
-	patient.request.ReadTimeout = pollReadTimeout
-	return patient.at(ctx, b, 0)
 }
 
 // sources returns the broker groups to receive from, at least one.
