@@ -23,6 +23,9 @@ import (
 var ErrReplaced = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable,
 	grpcx.UnreachableText+"the node has not confirmed the put, and another node is master")
 
+// ErrEpochEnded is the cause of an unknown outcome when the master has lost its role during the put.
+var ErrEpochEnded = sendgroup.ErrEpochEnded
+
 const (
 	// coresPerShard sets the number of links to a storage. A link encodes on one core, and more links make smaller
 	// groups.

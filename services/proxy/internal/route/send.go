@@ -195,6 +195,11 @@ func (b *Broker) putWithoutWaiting(
 	}
 	results, err = b.put(part, node.NoRetry, queue, batch)
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
+	if (batch.Timed || batch.Half) && errors.Is(err, node.ErrEpochEnded) { // Only this group's next master may get it.
+		batch.RecordOutcome(results, err)
+		results, err = b.put(ctx, node.RetryEvenIfUnknown, queue, batch)
+		return results, false, err
+	}
 	if stored && !batch.Timed && part.Err() == nil { // Only this group can tell whether it has the batch.
 		batch.RecordOutcome(results, err)
 		repeated, failure := b.put(part, node.NoRetry, queue, batch)
@@ -229,8 +234,7 @@ func (b *Broker) put(
 	ctx context.Context, retries node.RetryPolicy, queue int32, batch Batch,
 ) (results []*client.Result, err error) {
 	if batch.Place != nil {
-		batch.OrderTicket, batch.CPUShardKey = batch.Place.takeTicket(b), batch.Place.shardKey
-		defer batch.OrderTicket.End()
+		batch.OrderTicket, batch.CPUShardKey = batch.Place.ticketAt(b), batch.Place.shardKey
 	}
 	for range newTopicTries {
 		results, err = b.DataPath.Append(ctx, batch.toPut(retries, queue))

@@ -17,20 +17,25 @@ type Place struct {
 	lines    *turn.Lines // There is one line for each broker group.
 	shardKey uint32
 	taken    func() // It lets the next batch begin, and may be called again.
+
+	ticket *turn.Turn
+	broker *Broker // Its line has the ticket.
 }
 
 // SendInOrder calls send for each of count batches, and returns when all calls have. send passes the place on in
 // Batch.Place. Each broker group then gets its batches in their order, but no batch waits for the answer to another.
+// A batch that is rerouted comes behind the batches that its new broker group already has.
 func SendInOrder(count int, send func(i int, place *Place)) {
 	var all errgroup.Group
 	all.SetLimit(maxOverlap)
 	lines, shardKey := new(turn.Lines), rand.Uint32()
 	for i := range count {
 		taken := make(chan struct{})
-		place := &Place{lines, shardKey, sync.OnceFunc(func() { close(taken) })}
+		place := &Place{lines: lines, shardKey: shardKey, taken: sync.OnceFunc(func() { close(taken) })}
 		all.Go(func() error {
 			defer place.taken()
 			send(i, place)
+			place.ticket.End()
 			return nil
 		})
 		<-taken
@@ -38,10 +43,13 @@ func SendInOrder(count int, send func(i int, place *Place)) {
 	_ = all.Wait() // No call returns an error.
 }
 
-// takeTicket puts the batch behind the earlier batches for a broker group. The caller ends the ticket.
-func (p *Place) takeTicket(b *Broker) *turn.Turn {
-	ticket := new(turn.Turn)
-	p.lines.Take(turn.Queue{Broker: b.Name}, ticket)
-	p.taken()
-	return ticket
+// ticketAt returns the ticket that keeps the batch behind the earlier batches for a broker group.
+func (p *Place) ticketAt(b *Broker) *turn.Turn {
+	if p.broker != b {
+		p.ticket.End()
+		p.ticket, p.broker = new(turn.Turn), b
+		p.lines.Take(turn.Queue{Broker: b.Name}, p.ticket)
+		p.taken()
+	}
+	return p.ticket
 }
