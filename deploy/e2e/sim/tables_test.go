@@ -29,7 +29,7 @@ type stage struct {
 	slaves []*world.Machine
 }
 
-func onStage(t *testing.T, layout string, form world.Form, scene func(*stage)) {
+func onStage(t *testing.T, layout string, form world.Form, scene func(*stage), settings ...func(*world.Options)) {
 	var timeline bytes.Buffer
 	l, err := world.FindLayout(layout)
 	if err != nil {
@@ -45,6 +45,9 @@ func onStage(t *testing.T, layout string, form world.Form, scene func(*stage)) {
 		s := &stage{t: t}
 		s.run, err = newRun(s.t.Context(), Options{Seed: 1, Layout: l, Form: form, Timeline: &timeline})
 		s.check(err)
+		for _, set := range settings {
+			set(&s.world.Options)
+		}
 		machines, stop := context.WithCancel(s.t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { s.world.Run(machines) })

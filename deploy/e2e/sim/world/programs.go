@@ -177,6 +177,9 @@ func (w *World) storageKeys(m *Machine) []string {
 	if w.AgeLimit {
 		keys = append(keys, key("fileReservedTime", MaxLogAge.Hours()))
 	}
+	if w.LargeMessages {
+		keys = append(keys, "mappedFileSizeCommitLog=16MiB", "maxMessageSize=4MiB")
+	}
 	if w.SyncFlush {
 		keys = append(keys, "flushDiskType=SYNC_FLUSH")
 	}

@@ -32,6 +32,8 @@ type Options struct {
 	Auditor Auditor
 	// Expiry makes an hour of the archive's expiry last only ExpiryHour.
 	Expiry bool
+	// LargeMessages allows messages of the default maxMessageSize, in larger files.
+	LargeMessages bool
 	// Quota limits the rate to a slave that lacks a file of the log, to one file a second.
 	Quota bool
 	// LocalRoutes has each proxy name itself in the routes of classic clients.

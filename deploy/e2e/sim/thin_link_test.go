@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+)
+
+// readOverThinLink runs readers at a proxy that has a thin link. Each returns the bytes that it has got.
+func (s *stage) readOverThinLink(proxy *world.Machine, want int, readers []func(end time.Time) int) {
+	const rate = 5e6
+	s.moveApart(simnet.Path{RoundTrip: 150 * time.Millisecond, Rate: rate}, proxy)
+	carried := func() (bytes int) {
+		for _, m := range s.world.Machines {
+			if m != proxy {
+				bytes += int(m.Host.Carried(proxy.Host))
+			}
+		}
+		return bytes
+	}
+	began, before := time.Now(), carried()
+	end := began.Add(time.Duration(2*want/rate+5) * time.Second)
+	var all sync.WaitGroup
+	var got atomic.Int64
+	for _, read := range readers {
+		all.Go(func() { got.Add(int64(read(end))) })
+	}
+	all.Wait()
+	crossed := carried() - before
+	s.t.Logf("in %v, %d MB have crossed the link, and %d MB have arrived", time.Since(began), crossed/1e6, got.Load()/1e6)
+	if int(got.Load()) < want || crossed > want*12/10 {
+		s.t.Errorf("want %d MB to cross the link once, and to arrive", want/1e6)
+	}
+}
+
+// pullUntil reads the first messages of a queue as a push consumer does, and returns their bytes.
+func (c *classicCaller) pullUntil(end time.Time, group string, queue, count int) (bytes int) {
+	for offset := "0"; offset != fmt.Sprint(count) && time.Now().Before(end); {
+		call := c.begin(11, map[string]string{
+			"consumerGroup": group, "topic": "orders", "queueId": fmt.Sprint(queue), "queueOffset": offset,
+			"maxMsgNums": "32", "sysFlag": "6", "subscription": "*", "suspendTimeoutMillis": "15000",
+		}, nil).wait()
+		if next, ok := call.answer.Fields["nextBeginOffset"]; ok && call.ended.Sub(call.began) < 30*time.Second {
+			offset, bytes = next, bytes+call.bodySize
+		} else {
+			time.Sleep(3 * time.Second)
+		}
+	}
+	return bytes
+}
+
+func TestWhatCrossesAThinLinkReachesClassicConsumers(t *testing.T) {
+	for name, tc := range map[string]struct{ connections, groups, queues, messages, size int }{
+		"many queues":    {1, 16, 32, 4, 60_000},
+		"many consumers": {64, 64, 8, 4, 60_000},
+		"large messages": {2, 2, 8, 1, 4_000_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBothForms(t, "sync", func(s *stage, proxy *world.Machine) {
+				s.addTopic("orders", "NORMAL", int32(tc.queues))
+				var callers []*classicCaller
+				for range tc.connections {
+					callers = append(callers, s.classicCallerAt(proxy))
+				}
+				for i := range tc.queues * tc.messages {
+					callers[0].send("orders", i%tc.queues, tc.size, "").wait()
+				}
+				var readers []func(time.Time) int
+				for i := range tc.groups * tc.queues {
+					group := i / tc.queues
+					readers = append(readers, func(end time.Time) int {
+						return callers[group%len(callers)].pullUntil(end, fmt.Sprint("g", group), i%tc.queues, tc.messages)
+					})
+				}
+				s.readOverThinLink(proxy, len(readers)*tc.messages*tc.size, readers)
+			})
+		})
+	}
+}
+
+func TestWhatCrossesAThinLinkReachesGRPCConsumers(t *testing.T) {
+	const messages, size = 32, 250_000
+	for layout, groups := range map[string]int{"sync": 12, "mutual": 4} {
+		t.Run(layout, func(t *testing.T) {
+			inBothForms(t, layout, func(s *stage, proxy *world.Machine) {
+				s.addTopic("orders", "NORMAL", 4)
+				var readers []func(time.Time) int
+				for group := range groups {
+					c := s.grpcCallerAt(proxy, "orders", fmt.Sprint("g", group))
+					c.receive(0)
+					readers = append(readers, func(end time.Time) (bytes int) {
+						for bytes < messages*size && time.Now().Before(end) {
+							bytes += size * len(c.receive(10*time.Second))
+						}
+						return bytes
+					})
+				}
+				time.Sleep(10 * time.Second) // No wait is left at any broker group.
+				producer := s.grpcCallerAt(proxy, "orders", "senders")
+				for range messages {
+					producer.sendBatch(1, size, nil)
+				}
+				s.readOverThinLink(proxy, groups*messages*size, readers)
+			})
+		})
+	}
+}
