@@ -184,6 +184,11 @@ func (t *try) do(ctx context.Context, bodies [][]byte) error {
 			return err
 		}
 	}
+	taken, err := t.a.c.awaitWindow(ctx, bodies)
+	if err != nil {
+		return err
+	}
+	defer t.a.c.window.Release(taken)
 	if t.a.id != nil && t.key == nil {
 		n := uint64(len(bodies))
 		t.key = &ledgerv1.IdempotenceKey{ClientId: t.a.id, Sequence: t.a.last.Add(n) - n + 1, AfterIndex: t.a.c.committed.Load()}

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
@@ -83,6 +84,7 @@ type Client struct {
 	o      Options
 	nodes  group.Set
 	tracer trace.Tracer
+	window *semaphore.Weighted // of largeWindow bytes
 	// committed is the highest index that is known to be committed: what is sent from now on gets a higher index.
 	committed atomic.Int64
 	// bounds are as last reported; nil: no node was asked yet.
@@ -108,6 +110,7 @@ func Dial(o Options) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{o: o, tracer: o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client/ledger")}
+	c.window = semaphore.NewWeighted(largeWindow)
 	c.forget()
 	if c.nodes, err = group.New(o.Addresses, o.FixedAddresses, dialer, c.forget); err != nil {
 		return nil, err

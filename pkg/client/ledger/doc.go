@@ -26,6 +26,10 @@
 // append. An only caller uses the stream too after 64 appends in a row that began at most 20 ms apart. Any other append
 // that is alone, and one above 16 KiB, without a key, with a sampled trace or gRPC metadata, is a call by itself.
 //
+// A client has at most 8 MiB of appends and batches above 16 KiB under way. Further ones wait for their turn, which
+// counts against their deadline, but not against Options.TryTimeout. Reads have no such bound: raise TryTimeout if the
+// answers to all concurrent reads need longer than that to cross your link.
+//
 // # The stream
 //
 // Sender gathers bodies into requests of AppendStream while the ones before are on their way; answers are cumulative:
