@@ -26,6 +26,7 @@ type Core struct {
 
 	view     push.View
 	out      output
+	flush    flushState
 	alarms   []Alarm
 	counters Counters
 	busy     bool // between Ready and Advance
@@ -36,9 +37,9 @@ type output struct {
 	learned    *raft.Record
 	hardDirty  bool
 	truncation *Truncation
-	pending    []raft.Entry // not on disk yet; the first is stable+1
+	pending    []raft.Entry // not written yet; the first is written+1
 	bytes      int64        // what they take
-	stable     raft.Index   // last entry on disk
+	written    raft.Index   // last entry in the entry log, flushed or not
 	messages   []raft.Message
 	promises   []raft.Message
 	reads      []ReadState
@@ -62,9 +63,9 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	c := &Core{cfg: cfg, store: store, now: now, incarnation: cfg.Random.Uint64()}
 	c.memberState = memberState{hard: s.HardState, log: log, committed: max(s.Committed, s.Base.Index)}
 	c.hard.Term = max(s.Term, log.End().Term) // a wiped hard state beside a log
-	c.matched = raft.NoIndex
+	c.matched, c.flush.durable = raft.NoIndex, s.Last
 	c.RaiseFloor(s.Floor)
-	c.out.stable, c.out.published = s.Last, raft.NoIndex
+	c.out.written, c.out.published = s.Last, raft.NoIndex
 	c.setFounders(cmp.Or(s.Learned, cfg.founders()))
 	c.loadRecords(s.Records)
 	c.forgetRejoin()
@@ -241,8 +242,9 @@ func (c *Core) Ready() Ready {
 	}
 	o := &c.out
 	r := Ready{
-		Truncation: o.truncation, Entries: o.pending, Messages: o.messages, Promises: o.promises, Committed: c.committed, Reads: o.reads, Alarms: c.alarms,
-		Learned: o.learned,
+		Truncation: o.truncation, Entries: o.pending, Messages: o.messages, Promises: o.promises,
+		Committed: c.Committed(), Reads: o.reads, Alarms: c.alarms, Learned: o.learned,
+		Flush: c.flush.begin(c.log.Last),
 	}
 	if o.hardDirty {
 		o.hardCopy = c.hard
@@ -259,10 +261,10 @@ func (c *Core) Ready() Ready {
 // Empty says that a Ready asks for nothing. Advance must be called all the same.
 func (c *Core) Empty(r *Ready) bool {
 	return r.HardState == nil && r.Truncation == nil && r.Soft == nil && len(r.Entries)+len(r.Messages)+len(r.Promises)+len(r.Reads)+len(r.Alarms) == 0 &&
-		r.Learned == nil && r.Committed == c.out.published
+		r.Learned == nil && !r.Flush && r.Committed == c.out.published
 }
 
-// Advance says that the last Ready was done: saved, sent and published.
+// Advance says that the last Ready was done: written, sent and published. Its flush may come later.
 func (c *Core) Advance() {
 	if !c.busy {
 		panic("consensus: Advance without Ready: the driver's order is broken and promises may be false")
@@ -270,7 +272,7 @@ func (c *Core) Advance() {
 	c.busy = false
 	o := &c.out
 	o.learned, o.hardDirty, o.truncation, o.bytes = nil, false, nil, 0
-	o.stable, o.published = c.log.Last, c.committed
+	o.written, o.published = c.log.Last, c.Committed()
 	clear(o.pending) // lets the payloads go
 	clear(o.messages)
 	clear(o.promises)
@@ -309,23 +311,6 @@ func (c *Core) send(to raft.NodeID, m raft.Message) {
 	c.stamp(&m, to)
 	m.Term = c.hard.Term
 	c.out.messages = append(c.out.messages, m)
-}
-
-// promise puts a message out that may leave only when all that came before it is on disk.
-func (c *Core) promise(to raft.NodeID, m raft.Message) {
-	c.stamp(&m, to)
-	m.Learner = !c.hard.Voter
-	if m.Term == 0 {
-		m.Term = c.hard.Term
-	}
-	if n := len(c.out.promises); n > 0 && m.Type == raft.AppendAnswer && m.Refused == raft.OK {
-		p := &c.out.promises[n-1]
-		if p.Type == m.Type && p.To == to && p.Term == m.Term && p.FromKey == m.FromKey && p.Refused == raft.OK {
-			*p = m // acks are cumulative
-			return
-		}
-	}
-	c.out.promises = append(c.out.promises, m)
 }
 
 // answer answers q with a.

@@ -246,6 +246,7 @@ func TestLeaseOfTheShortestSilence(t *testing.T) {
 func TestDriverMistakesPanic(t *testing.T) {
 	for name, do := range map[string]func(*Core){
 		"Advance without Ready":     func(c *Core) { c.Advance() },
+		"Flushed without a flush":   func(c *Core) { c.Flushed() },
 		"input between":             func(c *Core) { c.Ready(); c.Tick(1) },
 		"second Ready in one round": func(c *Core) { c.Ready(); c.Ready() },
 	} {
@@ -291,6 +292,7 @@ func TestStepAllocatesNothing(t *testing.T) {
 		}
 		b.c.Ready()
 		b.c.Advance()
+		b.c.Flushed()
 		next++
 	}
 	once()
@@ -369,6 +371,7 @@ func BenchmarkLeader(b *testing.B) {
 		}
 		c.Ready()
 		c.Advance()
+		c.Flushed()
 		for _, d := range c.peers {
 			c.Step(0, raft.Message{Type: raft.AppendAnswer, From: d.ID, To: "a", Term: 1, Index: c.log.Last, End: c.log.Last, Commit: c.committed, Seq: d.Seq})
 		}

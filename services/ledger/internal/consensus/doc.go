@@ -25,14 +25,20 @@
 //  2. Call Ready.
 //  3. Save: Learned and HardState, synced, for a log above its term is refused at start; then Truncation, synced;
 //     then write Entries.
-//  4. Send Messages. They promise nothing, so followers work while this node syncs. An Append only names its entries. A transport
-//     that reads them later must drop the message if the log was truncated since.
-//  5. Sync. A failed write or sync ends the node: no retry, no Advance.
-//  6. Send Promises: votes, acks and all other messages that depend on the saved term. None may leave before step 5.
-//  7. Publish Committed, Reads and Soft, log Alarms; on a change of Soft.Term or Role end the waits of the leadership that is over.
-//  8. Call Advance, and go on with 2 until Empty.
+//  4. Send Messages and Promises. An Append only names its entries. A transport that reads them later must drop the
+//     message if the log was truncated since.
+//  5. Publish Committed, Reads and Soft, log Alarms; on a change of Soft.Term or Role end the waits of the
+//     leadership that is over.
+//  6. Call Advance.
+//  7. If the Ready says Flush, begin to sync the entries. Go on with 2 until Empty.
 //
-// Messages may be lost, late, repeated and reordered. With flush: async step 5 is left out, and after the machine went down
+// The sync runs beside these steps, and its end is an input like the others (Flushed). Until then its entries count for
+// nothing here: the core holds back acks and votes, and neither commits nor publishes the entries. A leader does push
+// them, so that all members flush at the same time. A failed write or sync ends the node, without a retry.
+//
+// Messages may be lost, late, repeated and reordered.
+//
+// With flush: async the driver calls Flushed at once, and after the machine went down
 // (not only the process) the node must be started with Voter false. At start the driver syncs what it found before New, for
 // COMPARE will promise it; Committed above Last, falling terms and a peer list without the node are refused.
 //

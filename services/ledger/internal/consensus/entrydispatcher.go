@@ -37,7 +37,8 @@ func (d *member) leaseAt() int64    { return int64(d.Lease) }
 func (c *Core) leaderView() *push.View {
 	v := &c.view
 	v.Self, v.Term, v.Now, v.Log, v.Committed = c.cfg.ID, c.hard.Term, c.now, &c.log, c.committed
-	v.Limits, v.Silence, v.Store, v.Stable, v.Pending = &c.cfg.Limits, c.cfg.ElectionMin, c.store, c.out.stable, c.out.pending
+	v.Limits, v.Silence, v.Store = &c.cfg.Limits, c.cfg.ElectionMin, c.store
+	v.Written, v.Pending = c.out.written, c.out.pending
 	v.Generation, v.Key, v.RecordIndex, v.BaseRecord = c.hard.Generation, c.hard.Key, c.record().At.Index, c.baseRecord()
 	v.Group, v.PeersSum = c.hard.Group, c.peersSum()
 	return v

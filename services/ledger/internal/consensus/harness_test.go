@@ -17,6 +17,8 @@ type bench struct {
 	hard raft.HardState
 	now  raft.Ticks
 
+	slowDisk bool // a flush lasts until the script ends it
+
 	out       []raft.Message // all that left, until taken
 	committed raft.Index
 	reads     []ReadState
@@ -119,6 +121,9 @@ func (b *bench) work() {
 		b.alarms = append(b.alarms, r.Alarms...)
 		b.last = r
 		b.c.Advance()
+		if r.Flush && !b.slowDisk {
+			b.c.Flushed()
+		}
 	}
 }
 

@@ -119,7 +119,8 @@ func (c *Core) push(e raft.Entry) {
 func (c *Core) truncateAfter(last raft.Index) {
 	c.log.Truncate(last)
 	c.truncateRecords(last)
-	if keep := last - c.out.stable; keep >= 0 {
+	c.flush.truncate(last)
+	if keep := last - c.out.written; keep >= 0 {
 		c.out.pending = c.out.pending[:keep]
 		return
 	}
@@ -127,19 +128,20 @@ func (c *Core) truncateAfter(last raft.Index) {
 	if c.out.truncation == nil {
 		c.out.truncation = &Truncation{}
 	}
-	c.out.truncation.Removed += c.out.stable - last
-	c.out.stable = last
+	c.out.truncation.Removed += c.out.written - last
+	c.out.written = last
 	c.out.truncation.Last, c.out.truncation.Term = last, c.log.End().Term
 }
 
 // resetTo empties the log: it goes on behind base, which the group has committed and purged.
 func (c *Core) resetTo(base raft.Mark, record *raft.Record) {
 	c.out.truncation = &Truncation{
-		Last: base.Index, Term: base.Term, Reset: true, Removed: max(0, c.out.stable-c.log.Base.Index), Record: record,
+		Last: base.Index, Term: base.Term, Reset: true, Removed: max(0, c.out.written-c.log.Base.Index), Record: record,
 	}
 	c.log = raft.Lineage{Base: base, Last: base.Index}
 	c.loadRecords([]*raft.Record{record})
-	c.out.pending, c.out.stable = c.out.pending[:0], base.Index
+	c.out.pending, c.out.written = c.out.pending[:0], base.Index
+	c.flush.reset(base.Index)
 	c.committed, c.matched, c.contradicts = base.Index, base.Index, ""
 }
 

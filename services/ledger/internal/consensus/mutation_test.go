@@ -21,21 +21,21 @@ var mutations = []struct {
 	seed  uint64 // where the search begins: the one that found it last
 	edits [][3]string
 }{
-	{"vote not durable", 559, [][3]string{{"core.go", "o.hardCopy = c.hard", `$0; if $ON { o.hardCopy.Vote = "" }`}}},
-	{"vote forgotten when a leader is learned", 17, [][3]string{
+	{"vote not durable", 637, [][3]string{{"core.go", "o.hardCopy = c.hard", `$0; if $ON { o.hardCopy.Vote = "" }`}}},
+	{"vote forgotten when a leader is learned", 2266, [][3]string{
 		{"memberstate.go", "c.leaderSeen = c.now", `$0; if $ON { c.hard.Vote = "" }`},
 		{"election.go", `c.hard.Vote == "" && c.leader != ""`, "$0 && !$ON"},
 	}},
 	{"vote for a shorter log", 5, [][3]string{{"election.go", "m.Index >= end.Index", "$0 || $ON"}}},
-	{"late grant counted", 922, [][3]string{{
+	{"late grant counted", 1131, [][3]string{{
 		"memberstate.go", "meetTerm(m *raft.Message) raft.Reason {",
 		"$0 if $ON && m.Type == raft.VoteAnswer && m.Refused == raft.OK { return raft.OK }",
 	}}},
-	{"old-term entries committed by counting", 75, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
-	{"no no-op", 60, [][3]string{
+	{"old-term entries committed by counting", 120, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
+	{"no no-op", 95, [][3]string{
 		{"memberstate.go", "c.termStart = c.log.Last + 1", "$0; if $ON { return }"},
 	}},
-	{"truncate whatever is ordered", 165, [][3]string{{
+	{"truncate whatever is ordered", 213, [][3]string{{
 		"entryhandler.go", "case m.Nonce != c.incarnation || at.Index < c.matched:",
 		"case $ON && !m.Reset: c.truncateAfter(at.Index)\n" +
 			"c.committed, c.matched = min(c.committed, at.Index), min(c.matched, at.Index)\n$0",
@@ -53,30 +53,42 @@ var mutations = []struct {
 		"entryhandler.go", "c.counters.Repeated++",
 		"$0; if $ON { c.truncateAfter(last); c.matched, c.committed = min(c.matched, last), min(c.committed, last) }",
 	}}},
-	{"lease kept after the quorum is lost", 17, [][3]string{{"readindex.go", "return !c.leaseForfeit", "if $ON { return true }; $0"}}},
+	{"lease kept after the quorum is lost", 34, [][3]string{{"readindex.go", "return !c.leaseForfeit", "if $ON { return true }; $0"}}},
 	{"lease kept in a transfer", 34, [][3]string{{"transfer.go", "c.leaseForfeit = true, true", "$0 && !$ON"}}},
-	{"lease longer than another's silence", 1, [][3]string{
+	{"lease longer than another's silence", 159, [][3]string{
 		{"push/entrydispatcher.go", "d.Lease = max(", "if $ON { short = 0 }; $0"},
 	}},
 	{"vote at once after a start", 77, [][3]string{
 		{"election.go", "leaderAlive() bool {", `$0 if $ON && c.leader == "" { return false };`},
 	}},
 	{"vote under another's lease", 2, [][3]string{{"election.go", "leaderAlive() bool {", "$0 if $ON { return false };"}}},
-	{"ack before the sync", 0, [][3]string{
-		{"core.go", "c.busy = true", "$0; if $ON { r.Messages, r.Promises = append(r.Messages, r.Promises...), nil }"},
+	{"ack before the flush", 0, [][3]string{{"flush.go", "c.flush.durable == c.log.Last", "$0 || $ON"}}},
+	{"ack after an earlier flush", 0, [][3]string{{"flush.go", "f.waiting[due].needs <= f.durable", "($0 || $ON)"}}},
+	{"a flush counts for entries written during it", 0, [][3]string{
+		{"flush.go", "f.running, f.durable = false, f.covers", "$0; if $ON { f.durable = c.out.written }"},
+	}},
+	{"the leader counts its unflushed entries", 5, [][3]string{{
+		"quorumackchecker.go", "(*member).ackedAt)))",
+		"$0; if $ON { i = raft.Index(c.quorumOf(int64(c.out.written), (*member).ackedAt)) }",
+	}}},
+	{"unflushed entries are published", 93, [][3]string{
+		{"status.go", "Committed() raft.Index {", "$0 if $ON { return c.committed };"},
+	}},
+	{"scene: a flush counts for entries that replace truncated ones", 0, [][3]string{
+		{"flush.go", "truncate(last raft.Index) {", "$0 if old := f.covers; $ON { defer func() { f.covers = old }() };"},
 	}},
 	{"wiped node votes", 25, [][3]string{
-		{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}, {"election.go", "case !c.hard.Voter", "$0 && !$ON"},
+		{"flush.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}, {"election.go", "case !c.hard.Voter", "$0 && !$ON"},
 	}},
-	{"wiped node is counted", 106, [][3]string{{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}}},
-	{"release 3 saves the vote of a wiped node before its entries", 37, [][3]string{
-		{"rejoin.go", "c.out.truncation != nil || c.out.stable < max(c.target, c.record().At.Index)", "($0) && !$ON"},
+	{"wiped node is counted", 106, [][3]string{{"flush.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}}},
+	{"release 3 saves the vote of a wiped node before its entries", 45, [][3]string{
+		{"rejoin.go", "c.out.truncation != nil || c.flush.durable < max(c.target, c.record().At.Index)", "($0) && !$ON"},
 	}},
-	{"members: release 3 counts a voter with a full disk", 1689, [][3]string{
+	{"members: release 3 counts a voter with a full disk", 1933, [][3]string{
 		{"changes.go", "c.takesEntries(c.peer(m.ID))", "$0 || $ON && c.answers(c.peer(m.ID))"},
 	}},
-	{"successor: release 3 elects a removed node of an earlier group", 17, [][3]string{withoutIdentity}},
-	{"bootstrap: release 3 mixes a grown group with its founders' new one", 10, [][3]string{withoutIdentity}},
+	{"successor: release 3 elects a removed node of an earlier group", 71, [][3]string{withoutIdentity}},
+	{"bootstrap: release 3 mixes a grown group with its founders' new one", 24, [][3]string{withoutIdentity}},
 	{"release 3 counts with the peers of a wiped node", 19, [][3]string{
 		{"records.go", "r == nil || c.hard.Voter", "$0 || $ON"}, {"records.go", "!c.hard.Voter || c.hard.Key != 0", "$0 || $ON"},
 	}},
@@ -84,11 +96,11 @@ var mutations = []struct {
 	{"scene: a wiped node votes before it has learned the members", 0, [][3]string{
 		{"rejoin.go", `c.otherPeers() != ""`, "$0 && !$ON"},
 	}},
-	{"hint taken for a match", 6, [][3]string{
+	{"hint taken for a match", 8, [][3]string{
 		{"push/entrydispatcher.go", "case v.Log.Has(hint)", "$0 || $ON && hint.Index <= v.Log.Last"},
 	}},
 	{"term falls with a truncation", 3, [][3]string{{
-		"memberstate.go", "c.out.stable = last",
+		"memberstate.go", "c.out.written = last",
 		`$0; if $ON { c.hard.Term, c.hard.Vote, c.out.hardDirty = max(0, c.log.End().Term), "", true }`,
 	}}},
 	{"read without a quorum", 7, [][3]string{
@@ -97,13 +109,13 @@ var mutations = []struct {
 	{"purge: beyond the commit index", 3, [][3]string{
 		{"purge.go", "if c.role == Leader {", "if $ON { p.Limit = c.log.Last }; $0"},
 	}},
-	{"purge: a floor beyond the commit index", 22, [][3]string{
+	{"purge: a floor beyond the commit index", 29, [][3]string{
 		{"purge.go", "RaiseFloor(i raft.Index) {", "$0 if $ON { c.floor = max(c.floor, i) };"},
 	}},
 	{"purge: followers do not tell their floor", 1, [][3]string{
 		{"entrydispatcher.go", "c.RaiseFloor(d.sharedFloor(m.Floor))", "if !$ON { $0 }"},
 	}},
-	{"purge: a follower behind the first entry is not reset", 0, [][3]string{
+	{"purge: a follower behind the first entry is not reset", 1, [][3]string{
 		{"push/entrydispatcher.go", "case hint.Index <= v.Log.Base.Index", "$0 && !$ON"},
 	}},
 	{"recover: the generation is ignored", 0, [][3]string{
@@ -115,17 +127,17 @@ var mutations = []struct {
 			"if $ON && m.Generation.After(c.hard.Generation) { c.hard.Generation, c.out.hardDirty = m.Generation, true }; $0",
 		},
 	}},
-	{"recover: the founder takes proposals", 100, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
+	{"recover: the founder takes proposals", 122, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
 	{"recover: the founder stays one", 2, [][3]string{
 		{"generation.go", "package consensus", `$0; import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"`},
 		{"generation.go", "if c.hard.Founding", "$0 && !$ON"},
 	}},
 	{"scene: a member waits for the founder in a later term", 0, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
-	{"recover: a member stands before the founder knows", 239, [][3]string{
+	{"recover: a member stands before the founder knows", 287, [][3]string{
 		{"rejoin.go", "c.hard.Founding = c.founds", "$0 && !$ON"},
 	}},
 	{"scene: a member stands before the founder knows", 0, [][3]string{{"records.go", "!c.hard.Founding", "($0 || $ON)"}}},
-	{"recover: a floor of the old generation counts", 109, [][3]string{
+	{"recover: a floor of the old generation counts", 112, [][3]string{
 		{"identity.go", "r != raft.OK {", "$0 if $ON { c.RaiseFloor(m.Floor) };"},
 	}},
 	{"recover: acks of new voters are not asked for", 11, [][3]string{
@@ -134,12 +146,12 @@ var mutations = []struct {
 	{"scene: a change before the no-op of the term is committed", 0, [][3]string{
 		{"changes.go", "case c.committed < c.termStart", "$0 && !$ON"}, {"changes.go", "d.Round > 0", "($0 || $ON)"},
 	}},
-	{"members: two changes under way", 662, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
-	{"members: two voters in one entry", 89, [][3]string{{
+	{"members: two changes under way", 794, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
+	{"members: two voters in one entry", 116, [][3]string{{
 		"changes.go", "members = slices.Delete(members, i, i+1)",
 		"$0; if j := len(members) - 1; $ON && j > 1 && members[j].ID != c.cfg.ID { members = members[:j] }",
 	}}},
-	{"members: a record counts only from its commit", 38, [][3]string{
+	{"members: a record counts only from its commit", 39, [][3]string{
 		{"records.go", "func (c *Core) applyRecord() {", "$0 if $ON && !c.recordCommitted() && c.peers != nil { return };"},
 		{"memberstate.go", "func (c *Core) soft() SoftState {", "$0 if $ON { c.applyRecord() };"},
 	}},
@@ -167,12 +179,12 @@ var mutations = []struct {
 	{"scene: a non-voter counts for a lease", 0, [][3]string{
 		{"quorumackchecker.go", "insert(self)", "$0; for _, d := range c.peers { if $ON && d.NonVoter && of(d) == d.leaseAt() { insert(of(d)) } }"},
 	}},
-	{"members: a non-voter counts for a vote", 51, [][3]string{
+	{"members: a non-voter counts for a vote", 59, [][3]string{
 		{"quorumackchecker.go", "d.vote == v && !d.NonVoter", "$0 || $ON && d.vote == v"},
 	}},
 	{"scene: a non-voter stands", 0, [][3]string{{"records.go", "return ok && m.Voter", "return ok && (m.Voter || $ON)"}}},
 	{"members: a node stands under another's key", 1, [][3]string{{"records.go", "m.Key == c.hard.Key", "($0 || $ON)"}}},
-	{"members: the leader removes itself", 9, [][3]string{{"changes.go", "ch.Kind == Remove && ch.ID == c.cfg.ID", "$0 && !$ON"}}},
+	{"members: the leader removes itself", 11, [][3]string{{"changes.go", "ch.Kind == Remove && ch.ID == c.cfg.ID", "$0 && !$ON"}}},
 	{"scene: keys are ignored", 0, [][3]string{
 		{"records.go", "m.ToKey != c.hard.Key", "$0 && !$ON"}, {"records.go", "m.FromKey != d.Key", "$0 && !$ON"},
 	}},
@@ -181,7 +193,7 @@ var mutations = []struct {
 		{"rejoin.go", "intact := 0", "$0; if $ON { intact = maxPeers }"},
 		{"rejoin.go", "if !d.rejoin.given ||", "if $ON && d.Key != 0 { continue }; $0"},
 	}},
-	{"members: a non-voter refuses its vote", 82, [][3]string{
+	{"members: a non-voter refuses its vote", 96, [][3]string{
 		{"election.go", "case c.leaderAlive()", "$0 || $ON && !c.stands()"},
 	}},
 	{"members: pushes of an unknown leader are refused", 0, [][3]string{
@@ -324,7 +336,7 @@ func search(t *testing.T, first uint64, mutation string) *simtest.Failure {
 	t.Helper()
 	operator, anyFailure := operatorOf(mutation), !strings.Contains(mutation, "release 3")
 	for i := range *mutationSeeds {
-		seed := (first + i) % *mutationSeeds
+		seed := first + i
 		o := simtest.Options{Seed: seed, Nodes: 3 + 2*int(seed%2), Operator: operator}
 		if found, _ := simtest.Run(o); found != nil && (anyFailure || !found.Lossless) {
 			t.Logf("found by seed %d: %.100s", seed, found.Reason)

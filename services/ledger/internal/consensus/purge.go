@@ -19,7 +19,7 @@ type Purgeable struct {
 // Purgeable returns how far the log may be purged now. Between Ready and Advance it holds once the Ready is
 // saved.
 func (c *Core) Purgeable() Purgeable {
-	p := Purgeable{Limit: c.committed, Copied: c.committed, Floor: c.floor, Contradicted: c.contradicts != ""}
+	p := Purgeable{Limit: c.Committed(), Copied: c.Committed(), Floor: c.floor, Contradicted: c.contradicts != ""}
 	if c.role == Leader {
 		for _, d := range c.peers {
 			p.Contradicted = p.Contradicted || d.Conflicts
@@ -36,7 +36,7 @@ func (c *Core) Purgeable() Purgeable {
 
 // RaiseFloor orders all members to purge the entries before i, as far as they are committed here. The floor travels
 // in heartbeats and their answers, not in the log: a follower with a full disk takes no more entries.
-func (c *Core) RaiseFloor(i raft.Index) { c.floor = max(c.floor, min(i, c.committed+1)) }
+func (c *Core) RaiseFloor(i raft.Index) { c.floor = max(c.floor, min(i, c.Committed()+1)) }
 
 // sharedFloor cuts a floor back to the entries that the member is known to share with this leader. An order to purge
 // is about the entries that its giver saw, not about others under the same indexes.
@@ -46,7 +46,7 @@ func (d *member) sharedFloor(floor raft.Index) raft.Index { return min(floor, d.
 // saved with the purge: it is the Base of the next Start.
 func (c *Core) Purge(now raft.Ticks, i raft.Index) (base raft.Mark, why raft.Reason) {
 	c.clock(now)
-	if i > c.committed || i > c.out.stable {
+	if i > c.Committed() {
 		return c.log.Base, c.count(raft.PurgeUncommitted)
 	}
 	if i > c.log.Base.Index {

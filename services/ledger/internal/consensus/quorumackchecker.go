@@ -41,8 +41,9 @@ func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
 
 // advanceCommit commits what a quorum holds durably, but counts only for entries of the leader's own term (Raft 5.4.2):
 // an older one on a quorum may still be replaced. The no-op of becomeLeader sees to it that there is an own one.
+// The leader is always part of that quorum, so that no crash takes from it an entry that it has reported as committed.
 func (c *Core) advanceCommit() {
-	i := raft.Index(c.quorumOf(int64(c.out.stable), (*member).ackedAt))
+	i := min(c.flush.durable, raft.Index(c.quorumOf(int64(c.flush.durable), (*member).ackedAt)))
 	if i < c.termStart {
 		return
 	}

@@ -92,8 +92,8 @@ func (c *Core) tryRejoin() {
 	if c.hard.Voter || c.leader == "" || c.leaderTerm != c.hard.Term || c.matched < c.target {
 		return
 	}
-	// A Ready saves the hard state first, so what earns the vote must have been saved by an earlier one.
-	if c.out.truncation != nil || c.out.stable < max(c.target, c.record().At.Index) {
+	// A Ready saves the hard state first, so what earns the vote must be durable before it.
+	if c.out.truncation != nil || c.flush.durable < max(c.target, c.record().At.Index) {
 		return
 	}
 	self, named := c.record().Member(c.cfg.ID)

@@ -27,6 +27,10 @@ func TestSceneVoteAfterItsEntries(t *testing.T) {
 		b.save(r)
 		b.c.Advance()
 		b.work()
+		if r.Flush {
+			b.want("a vote during the flush", b.hard.Voter, false)
+			b.endFlush()
+		}
 		b.want("a vote after "+name, b.hard.Voter, true)
 	}
 }

@@ -38,14 +38,14 @@ type PeerStatus struct {
 	CaughtUp        bool // it could be promoted
 }
 
-// Committed returns the commit index, which the next Ready publishes.
-func (c *Core) Committed() raft.Index { return c.committed }
+// Committed returns the commit index as far as this node has flushed the entries. The next Ready publishes it.
+func (c *Core) Committed() raft.Index { return min(c.committed, c.flush.durable) }
 
 // Status copies what there is to see.
 func (c *Core) Status() Status {
 	s := Status{
-		SoftState: c.soft(), ID: c.cfg.ID, Vote: c.hard.Vote, First: c.log.Base.Index + 1, Last: c.log.Last, Committed: c.committed,
-		WaitingReads: len(c.waiting), Counters: c.counters, OtherPeers: c.otherPeers(),
+		SoftState: c.soft(), ID: c.cfg.ID, Vote: c.hard.Vote, First: c.log.Base.Index + 1, Last: c.log.Last,
+		Committed: c.Committed(), WaitingReads: len(c.waiting), Counters: c.counters, OtherPeers: c.otherPeers(),
 	}
 	s.Counters.Retries = c.view.Retries
 	if c.role != Leader {

@@ -85,8 +85,9 @@ type Ready struct {
 	HardState  *raft.HardState // not nil: changed
 	Truncation *Truncation     // before Entries
 	Entries    []raft.Entry    // to append
-	Messages   []raft.Message  // may leave once Entries are written, before they are synced
-	Promises   []raft.Message  // may leave only after HardState, Truncation and Entries are synced
+	Flush      bool            // sync all entries, these too, and then call Flushed
+	Messages   []raft.Message  // may leave once Entries are written
+	Promises   []raft.Message  // may leave once HardState and Truncation are synced; their entries are flushed
 	Committed  raft.Index
 	Reads      []ReadState
 	Soft       *SoftState // not nil: changed

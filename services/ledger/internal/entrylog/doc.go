@@ -13,7 +13,8 @@
 // without a copy.
 //
 // SaveHard, Truncate and Purge are durable on return, entries after Sync. The index is not synced with them: Open rebuilds it from
-// the entries. The first entry of a write after a sync is marked as such. So Open can distinguish an entry that a crash
+// the entries. The first entry of a write is marked if all before it are synced.
+// So Open can distinguish an entry that a crash
 // interrupted, which it truncates, from an acknowledged entry that is damaged, for which it refuses to start. All bytes after
 // the end of the log are zero, so truncated entries cannot reappear.
 //

@@ -184,7 +184,8 @@ type Status struct {
 	HandedOver uint64
 }
 
-// Status asks the loop, which shows only what is saved. On a node that waits for space it is what was known when that began.
+// Status asks the loop, which shows only saved votes and written entries.
+// On a node that waits for space it is what was known when that began.
 func (n *Node) Status(ctx context.Context) (Status, error) {
 	s := Status{Async: n.o.Async, Dropped: n.in.drops(), NoRoom: n.noRoom.Load(), HandedOver: n.HandedOver()}
 	fills := *n.fills.Load()

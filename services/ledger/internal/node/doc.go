@@ -4,14 +4,16 @@
 //	Deliver (peers) ─▶ inbox: control │ pushes │ calls ◀─ Propose, Read, Transfer, Bootstrap, Status
 //	                     │ all of it, then the clock
 //	                     ▼
-//	          Step … calls … Tick ─▶ Ready ─▶ SaveHard, Truncate, Append ─▶ Send ─▶ Sync ─▶ Send promises ─▶ publish ─▶ Advance
-//	                                                                                                    │
-//	                     Committed ~> everybody      Epoch ~> who proposed in this leadership ◀─────────┘
+//	          Step … calls … Tick ─▶ Ready ─▶ SaveHard, Truncate, Append ─▶ Send ─▶ publish ─▶ Advance
+//	                                   ▲                                               │          │
+//	                                   └─ Flushed ◀─ flusher: Sync ◀───────────────────┼──────────┘
+//	           Committed ~> everybody      Epoch ~> who proposed in this leadership ◀──┘
 //
-// One goroutine, Run's, owns the core. Inputs that arrive during a round form the next one, with one write and one sync for all
-// of them (group commit). With flush: sync entries are durable before this node acknowledges them or counts itself for the
-// quorum. A leader sends entries to its followers before it syncs. With Async the page caches of a majority are enough, and a
-// sync follows every FlushInterval.
+// One goroutine, Run's, owns the core. Inputs that arrive during a round form the next one, with one write for all of
+// them. With flush: sync entries are durable before this node acknowledges them or counts itself for the quorum. The
+// flusher syncs beside the loop, and the entries that arrive meanwhile share the next flush (group commit). So an
+// append waits for the running flush and for its own. When a flush hangs, the loop waits for it, and the group treats
+// the node as down. With Async the page caches of a majority are enough, and a sync follows every FlushInterval.
 //
 // The inbox is bounded. Control messages (votes, heartbeats, answers) have a lane of their own, so that bulk cannot silence
 // the node. A message that finds its lane full is dropped and counted: Raft repeats it. A call is refused with ErrBusy.

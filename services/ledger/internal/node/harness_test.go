@@ -38,11 +38,14 @@ type member struct {
 // slowLog is a member's log, whose flushes take the member's flushDelay.
 type slowLog struct {
 	*entrylog.Log
-	delay *atomic.Int64
+	m *member
 }
 
 func (l slowLog) Sync() error {
-	pass(time.Duration(l.delay.Load()))
+	pass(time.Duration(l.m.flushDelay.Load()))
+	if l.m.c.leaderFlushesFirst.Load() && l.m.node.Soft().Role != consensus.Leader {
+		pass(time.Nanosecond)
+	}
 	return l.Log.Sync()
 }
 
@@ -54,6 +57,9 @@ type cluster struct {
 	ids    []raft.NodeID
 	starts uint64
 	boot   string // of the machine
+
+	// leaderFlushesFirst orders flushes that would end at the same moment of fake time.
+	leaderFlushesFirst atomic.Bool
 
 	mu    sync.Mutex
 	nodes map[raft.NodeID]*member // that run
@@ -89,7 +95,7 @@ func (c *cluster) start(id raft.NodeID, fsys *memfs.FS, bootstrap bool) *member 
 		c.tune(&o)
 	}
 	m := &member{id: id, c: c, fsys: fsys, log: log, done: make(chan error, 1)}
-	m.node, err = node.New(o, r.Start, slowLog{log, &m.flushDelay}, m)
+	m.node, err = node.New(o, r.Start, slowLog{log, m}, m)
 	testkit.Must(c.t, err)
 	c.mu.Lock()
 	c.nodes[id] = m

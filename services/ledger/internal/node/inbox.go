@@ -25,6 +25,7 @@ type inbox struct {
 	mu        sync.Mutex
 	next      batch
 	pushBytes int64
+	holding   bool // pushes wait for the end of a flush, and wake nobody
 	dropped   uint64
 	closed    error
 }
@@ -33,8 +34,9 @@ type inbox struct {
 func (b *inbox) deliver(m *raft.Message) bool {
 	b.mu.Lock()
 	ok := b.put(m)
+	held := b.holding && m.Type == raft.Append
 	b.mu.Unlock()
-	if ok {
+	if ok && !held {
 		b.wake.Send()
 	}
 	return ok
@@ -75,8 +77,9 @@ func (b *inbox) call(c *call) error {
 	return nil
 }
 
-// take swaps what has gathered with an empty batch.
-func (b *inbox) take(used *batch) {
+// take swaps what has gathered with an empty batch. During a flush the pushes stay: their entries need the next flush
+// anyway, and one write after a flush marks all earlier entries as durable (see package entrylog).
+func (b *inbox) take(used *batch, flushing bool) {
 	clear(used.control)
 	clear(used.pushes)
 	clear(used.calls)
@@ -84,7 +87,12 @@ func (b *inbox) take(used *batch) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	*used, b.next = b.next, *used
-	b.pushBytes = 0
+	b.holding = flushing
+	if flushing {
+		used.pushes, b.next.pushes = b.next.pushes, used.pushes
+	} else {
+		b.pushBytes = 0
+	}
 }
 
 // close refuses what comes and returns the calls that will not be served.

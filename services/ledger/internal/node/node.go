@@ -122,7 +122,8 @@ type Node struct {
 	fills       atomic.Pointer[chan struct{}] // closed when the node next begins to wait for space
 	noRoom      atomic.Uint64
 	transferred atomic.Uint64 // leaderships, for want of room
-	broken      chan error    // capacity 1: what ended the flusher
+	broken      chan error    // capacity 1: what ended upkeep
+	flusher     flusher
 	purges      purges
 
 	// Run's own.
@@ -153,7 +154,8 @@ func New(o Options, start consensus.Start, log Log, net Transport) (*Node, error
 	}
 	n := &Node{
 		o: o, core: core, log: log, net: net, committed: watermark.New(int64(core.Status().Committed)), broken: make(chan error, 1),
-		reads: pendingReads{waiting: map[uint64]*readGroup{}},
+		flusher: flusher{begin: make(chan struct{}, 1), ended: make(chan error, 1)},
+		reads:   pendingReads{waiting: map[uint64]*readGroup{}},
 		in: inbox{
 			wake: syncx.NewWakeup(), maxMessages: o.MaxMessages, maxPushBytes: o.MaxPushBytes, maxCalls: o.MaxCalls,
 		},

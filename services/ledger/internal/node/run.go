@@ -20,7 +20,9 @@ func (n *Node) Run(ctx context.Context) error {
 	var children sync.WaitGroup
 	children.Go(func() { n.upkeep(upkeep) })
 	children.Go(func() { n.log.RunAhead(upkeep) })
+	children.Go(func() { n.flusher.run(n.log) })
 	err := n.loop(ctx)
+	close(n.flusher.begin)
 	stop()
 	children.Wait()
 	if err == nil {
@@ -38,15 +40,23 @@ func (n *Node) loop(ctx context.Context) error {
 	defer tick.Stop()
 	var delayed <-chan time.Time // nil: no push is held back
 	for {
+		var err error
 		select {
 		case <-ctx.Done():
 			return nil
-		case err := <-n.broken:
-			return err
+		case err = <-n.broken:
+		case result := <-n.flusher.ended:
+			err = n.afterFlush(ctx, result)
 		case <-n.in.wake:
 		case <-tick.C:
+			if n.flushHangs() {
+				err = n.afterFlush(ctx, <-n.flusher.ended)
+			}
 		case <-delayed:
 			delayed = nil
+		}
+		if err != nil {
+			return err
 		}
 		if err := n.turn(ctx); err != nil {
 			return err
@@ -59,7 +69,7 @@ func (n *Node) loop(ctx context.Context) error {
 
 // turn is one round: all that has come in, then the clock, then what follows from it.
 func (n *Node) turn(ctx context.Context) error {
-	n.in.take(&n.round)
+	n.in.take(&n.round, n.flusher.running)
 	now := n.o.Now()
 	if err := n.learnPurges(now); err != nil {
 		return err
@@ -121,6 +131,11 @@ func (n *Node) work(ctx context.Context) error {
 			}
 		}
 		n.core.Advance()
+		if n.ready.Flush {
+			if err := n.beginFlush(); err != nil {
+				return err
+			}
+		}
 		if empty {
 			n.sharePurgeable() // time has passed, even where nothing was published
 			return nil
@@ -141,12 +156,7 @@ func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
 		n.spans.Sending(r.Messages)
 		n.net.Send(r.Messages)
 	}
-	if !n.o.Async && len(r.Entries) > 0 {
-		if err := n.spans.Disk(spans.Flush, r, n.log.Sync); err != nil {
-			return fmt.Errorf("sync entries: %w", err)
-		}
-	}
-	n.spans.Saved()
+	n.spans.Written(r)
 	if len(r.Promises) > 0 {
 		n.spans.Sending(r.Promises)
 		n.net.Send(r.Promises)

@@ -32,6 +32,7 @@ func traced(t *testing.T, test func(*testing.T, *tracedGroup)) {
 	recorder := &spantest.Recorder{}
 	tune := func(o *node.Options) { o.Tracer = recorder.Provider(string(o.Core.ID)).Tracer("test") }
 	bubble(t, 3, tune, func(t *testing.T, c *cluster) {
+		c.leaderFlushesFirst.Store(true)
 		c.settle(c.put("first"))
 		g := &tracedGroup{cluster: c, first: c.leader(), recorder: recorder}
 		followers := slices.DeleteFunc(c.all(), func(m *member) bool { return m == g.first })
@@ -97,7 +98,7 @@ func spanAbout(all spantest.Spans, name string, m *member) spantest.Span {
 
 func wantDuration(t *testing.T, s spantest.Span, want time.Duration) {
 	t.Helper()
-	if s.Duration() != want { // The time is fake.
+	if s.Duration().Round(time.Microsecond) != want { // The time is fake; leaderFlushesFirst adds nanoseconds.
 		t.Errorf("%s lasted %v, want %v", s.Details(), s.Duration(), want)
 	}
 }

@@ -74,15 +74,6 @@ func (o *Observer) appendsWithin(first, last raft.Index) []*tracedAppend {
 	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].last > last })]
 }
 
-func (o *Observer) noteStored(step DiskStep, first raft.Index, at time.Time) {
-	for _, a := range o.appendsWithin(first, o.lastIndex) {
-		a.stored = at
-		if step == Write {
-			a.written = at
-		}
-	}
-}
-
 // sendForAppends shows a push in the trace of each append whose entry or commit it carries.
 func (o *Observer) sendForAppends(out *outgoing) {
 	if out.Type != raft.Append && out.Type != raft.Commit {

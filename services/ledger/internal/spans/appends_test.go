@@ -21,7 +21,7 @@ func TestASilentFollowerCostsBoundedMemory(t *testing.T) {
 	for index := range raft.Index(maxAppends + 2*committed) {
 		o.Proposed(index, []*Caller{CallerOf(caller)})
 		o.Sending([]raft.Message{{Type: raft.Append, To: "n1", Index: index - 1, Count: 1, Commit: raft.NoIndex}})
-		o.Saved()
+		o.Written(&consensus.Ready{})
 		o.Begin(&consensus.Ready{Committed: committed - 1})
 	}
 	if open := len(o.peer("n1").requests); len(o.appends) != maxAppends || open != maxOpenRequests {

@@ -2,6 +2,7 @@
 // and each step on the disk, so that package consensus needs to know nothing of traces.
 //
 //	appends.go    a sampled append on the leader, from the queue to COMMIT
+//	flush.go      a flush, which may cover several writes
 //	requests.go   a request to another member: the sender's span, and the receiver's span below it
 //	returns.go    a follower's return: COMPARE, TRUNCATE and the catch-up
 //	election.go   an election, from the leader's silence to the first write

@@ -31,6 +31,7 @@ type Observer struct {
 	peers            []*peer
 	handling         []handledRequest
 	awaitingDisk     []trace.SpanContext // the spans that wait for the disk in this Ready
+	flush, nextFlush flushBatch          // the running flush, and what was written since it began
 
 	election   *election          // nil if none is under way
 	gaveUp     bool               // An election's trace has timed out, and the node has seen no leader since.
@@ -92,6 +93,9 @@ func (o *Observer) Begin(r *consensus.Ready) {
 	}
 	if r.Truncation != nil {
 		o.lastIndex = r.Truncation.Last
+		if b := &o.nextFlush; r.Truncation.Reset || o.lastIndex <= b.last-raft.Index(b.entries) {
+			b.finish(nil) // None of its entries is left, so that flush will not come.
+		}
 	}
 	if n := len(r.Entries); n > 0 {
 		o.lastIndex = r.Entries[n-1].Index
@@ -117,7 +121,6 @@ const (
 	SaveVote DiskStep = "save term and vote"
 	Truncate DiskStep = "remove entries"
 	Write    DiskStep = "write"
-	Flush    DiskStep = "flush"
 )
 
 // Disk runs a step of a Ready and returns its error. Each span that waits for the Ready gets the step as a child.
@@ -127,34 +130,37 @@ func (o *Observer) Disk(step DiskStep, r *consensus.Ready, run func() error) err
 	}
 	began := time.Now()
 	err := run()
-	ended, attributes := time.Now(), step.attributes(r)
+	ended := o.showStep(o.awaitingDisk, string(step), began, err, step.attributes(r))
+	if step == Write {
+		for _, a := range o.appendsWithin(r.Entries[0].Index, o.lastIndex) {
+			a.written, a.stored = ended, ended
+		}
+	}
+	return err
+}
+
+// showStep gives each parent a child for a step that ends now, and returns that time.
+func (o *Observer) showStep(
+	parents []trace.SpanContext, name string, began time.Time, err error, with []attribute.KeyValue,
+) time.Time {
+	ended := time.Now()
 	var work sharedWork
-	for _, parent := range o.awaitingDisk {
-		span := o.start(parent, string(step), began, attributes...)
+	for _, parent := range parents {
+		span := o.start(parent, name, began, with...)
 		work.add(span)
 		defer end(span, ended, err) // The first span takes links until the last one has started.
 	}
-	if step == Write || step == Flush {
-		o.noteStored(step, r.Entries[0].Index, ended)
-	}
-	return err
+	return ended
 }
 
 func (step DiskStep) attributes(r *consensus.Ready) []attribute.KeyValue {
 	switch step {
 	case Truncate:
 		return []attribute.KeyValue{number(lastIndexKey, r.Truncation.Last), number(entriesKey, r.Truncation.Removed)}
-	case Write, Flush:
+	case Write:
 		return batchAttributes(r.Entries[0].Index, len(r.Entries), sizeOf(r.Entries))
 	default:
 		return nil
-	}
-}
-
-// Saved says that the disk has the Ready, so that the requests of this round are about to be answered.
-func (o *Observer) Saved() {
-	if o != nil {
-		o.endHandling(nil)
 	}
 }
 
@@ -189,7 +195,7 @@ func (o *Observer) EndRound(core *consensus.Core) {
 	}
 	now := time.Now()
 	o.invitation = nil
-	o.endHandling(nil)
+	o.answerAfterFlush()
 	o.expireAppends(now)
 	o.expireElection(now)
 	for _, p := range o.peers {
@@ -207,7 +213,10 @@ func (o *Observer) Abort(err error) {
 	if o == nil {
 		return
 	}
-	o.endHandling(err)
+	endHandling(o.handling, err)
+	o.handling, o.awaitingDisk = nil, nil
+	o.flush.finish(err)
+	o.nextFlush.finish(err)
 	o.endTransfer(err)
 	o.endWork(err)
 	for _, p := range o.peers {

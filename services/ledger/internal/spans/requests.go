@@ -149,11 +149,10 @@ func (o *Observer) handle(m *raft.Message, err error) {
 	o.awaitingDisk = append(o.awaitingDisk, span.SpanContext())
 }
 
-func (o *Observer) endHandling(err error) {
-	for _, r := range o.handling {
+func endHandling(requests []handledRequest, err error) {
+	for _, r := range requests {
 		end(r.span, time.Now(), cmp.Or(r.err, err))
 	}
-	o.handling, o.awaitingDisk = nil, nil
 }
 
 func refusal(reason raft.Reason) error {

@@ -86,10 +86,10 @@ func (d *Dispatcher) pushEntries(v *View) {
 
 // extent measures the next batch, from the log or from what is about to be saved.
 func (v *View) extent(first raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64) {
-	if first <= v.Stable {
-		return v.Store.Extent(first, v.Stable, maxEntries, maxBytes)
+	if first <= v.Written {
+		return v.Store.Extent(first, v.Written, maxEntries, maxBytes)
 	}
-	for i := first - v.Stable - 1; i < raft.Index(len(v.Pending)) && count < maxEntries; i++ {
+	for i := first - v.Written - 1; i < raft.Index(len(v.Pending)) && count < maxEntries; i++ {
 		size := int64(v.Pending[i].Size)
 		if count > 0 && bytes+size > maxBytes {
 			break

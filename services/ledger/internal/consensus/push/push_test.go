@@ -25,7 +25,7 @@ func leader(t *testing.T) (*Dispatcher, *View) {
 		t.Fatal("lineage")
 	}
 	v := &View{
-		Self: "a", Term: 5, Log: &log, Committed: 15, Store: sizes{}, Stable: 24, Pending: make([]raft.Entry, 5),
+		Self: "a", Term: 5, Log: &log, Committed: 15, Store: sizes{}, Written: 24, Pending: make([]raft.Entry, 5),
 		Limits: &Limits{Retry: 50, MaxBatchEntries: 4, MaxBatchBytes: 1000, MaxInflightEntries: 10, MaxInflightBytes: 5000, MaxInflightBatches: 8},
 	}
 	for i := range v.Pending {

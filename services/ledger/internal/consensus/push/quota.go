@@ -13,7 +13,7 @@ type Quota interface {
 // quotaInForce returns the quota for the next push, or nil if the follower is needed or near. Only committed entries
 // count for the distance, as a burst of proposals puts every follower behind.
 func (d *Dispatcher) quotaInForce(v *View) Quota {
-	last := min(v.Committed, v.Stable)
+	last := min(v.Committed, v.Written)
 	if v.Limits.NewQuota == nil || d.Needed || d.Next > last || v.Store.Distance(d.Next, last) <= v.Limits.ThrottlePoint {
 		return nil
 	}

@@ -42,8 +42,8 @@ type View struct {
 	Committed   raft.Index
 	Limits      *Limits
 	Silence     raft.Ticks   // that the lease is reckoned with
-	Store       Log          // entries up to Stable
-	Stable      raft.Index   //
+	Store       Log          // entries up to Written
+	Written     raft.Index   //
 	Pending     []raft.Entry // entries behind it, which are being saved
 	Out         []raft.Message
 	Delayed     bool   // a COMMIT waits for CommitDelay, or an APPEND for its quota

@@ -130,7 +130,7 @@ func (n *node) write(r *consensus.Ready) bool {
 
 // wrote ends a durable write, and returns whether the node still runs.
 func (n *node) wrote() bool {
-	n.saved = n.disk
+	n.save(n.saved.last())
 	n.w.check.vote(n)
 	n.w.check.identity(n)
 	if n.tears && n.w.rng.IntN(2) == 0 {
@@ -155,11 +155,11 @@ func (n *node) truncate(t *consensus.Truncation) {
 		n.w.stats.Truncations++
 		d.keep(t.Last)
 	}
-	n.flushed = min(n.flushed, t.Last)
+	n.flushed, n.flush.covers = min(n.flushed, t.Last), min(n.flush.covers, t.Last)
 }
 
-// crash ends the node. Of the entries that wait for their sync none, all or some are left. With async flush it is the
-// end of the process alone, which leaves all.
+// crash ends the node as a loss of power does: of the entries that wait for their flush none, all or some are left.
+// With async flush it is the end of the process alone, which leaves all.
 func (n *node) crash(mode int) {
 	if !n.up {
 		return
@@ -173,6 +173,7 @@ func (n *node) crash(mode int) {
 	case mode == 3:
 		last += raft.Index(n.w.rng.IntN(int(n.disk.last()-last) + 1))
 	}
+	n.w.stats.LostUnflushed += int(n.disk.last() - last)
 	n.saved.log = n.disk.log
 	n.saved.keep(last)
 	n.up, n.inbox = false, nil

@@ -4,10 +4,13 @@
 // and lose page caches. Wiped nodes get wrong peers, and some groups begin with an old release. An Operator also sets
 // floors, recovers the group, changes its members, and bootstraps a new group beside nodes of the earlier one.
 //
-//	plan (from the seed) ──▶ world ──▶ node: inbox ─▶ core ─▶ Ready ─▶ write ─▶ send ─▶ sync ─▶ send ─▶ publish
+//	plan (from the seed) ──▶ world ──▶ node: inbox ─▶ core ─▶ Ready ─▶ write ─▶ send ─▶ publish ─▶ flush
 //	                           ▲                                                  │
 //	                           └──────────── network: late, twice, never ◀────────┘
 //	after every step: check
+//
+// A flush runs beside its node, which takes further inputs meanwhile. A loss of power, of one node or of all at once,
+// takes any part of the entries that are not flushed.
 //
 // Checked after every step: one leader a term, one vote a term and node (over wipes too), entries of one (index, term) are
 // one and follow one another alike, a new leader holds all that was committed, what was published never changes and is

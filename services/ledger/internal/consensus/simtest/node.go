@@ -24,11 +24,11 @@ type node struct {
 
 	disk, saved disk
 	flushed     raft.Index // with async flush: what follows is only in the page cache
-	ready       consensus.Ready
-	busy        bool // a Ready is being done
+	busy        bool       // the loop waits for the disk
+	flush       flush
 	paused      bool
 	banned      bool          // it is not started
-	old         bool          // it runs a release that knows no identity
+	old         bool          // it runs a release that knows no identity, and flushes within its loop
 	peers       []raft.NodeID // of its configuration
 	inbox       []*packet
 	tickDue     bool
@@ -97,7 +97,7 @@ func (n *node) start() {
 		n.w.stats.Upgrades++
 		n.old, n.saved.hard.Group = false, raft.Identity{}
 	}
-	n.disk, n.flushed = n.saved, n.saved.last()
+	n.disk, n.flushed, n.flush = n.saved, n.saved.last(), flush{}
 	n.incarnation++
 	core, err := consensus.New(n.config(), n.disk.start(), &n.disk, n.ticks())
 	if err != nil {
@@ -130,9 +130,13 @@ func (n *node) receive(m *packet) {
 
 func (n *node) idle() bool { return n.up && !n.paused && !n.busy && n.w.failed == "" }
 
-// pump takes all inputs in and does what comes out, until nothing does or a sync must be waited for.
+// pump takes all inputs in and does what comes out, until nothing does or the disk must be waited for.
 func (n *node) pump() {
 	for n.idle() {
+		if n.flush.ended {
+			n.flush.ended = false
+			n.core.Flushed()
+		}
 		inbox := n.inbox
 		n.inbox = nil
 		if n.tickDue { // later than the real driver, which looks in every round
@@ -177,9 +181,9 @@ func (n *node) step(p *packet) {
 	}
 }
 
-// do writes, sends what may go at once and syncs, at once or later.
+// do writes a Ready, which may take time, and then finishes it.
 func (n *node) do(r consensus.Ready) {
-	n.ready, n.busy = r, true
+	n.busy = true
 	if !n.write(&r) {
 		return
 	}
@@ -189,24 +193,11 @@ func (n *node) do(r consensus.Ready) {
 	for _, m := range r.Messages {
 		n.send(m)
 	}
-	delay := int64(0)
-	switch {
-	case n.w.now < n.slowUntil:
-		delay = n.w.rng.Int64N(electMax)
-	case n.w.rng.IntN(4) == 0:
-		delay = 1 + n.w.rng.Int64N(3)
-	}
-	if delay == 0 {
-		n.synced()
+	if r.HardState == nil && r.Truncation == nil && n.w.rng.IntN(4) > 0 {
+		n.finish(r)
 		return
 	}
-	incarnation := n.incarnation
-	n.w.after(delay, func() {
-		if n.incarnation == incarnation && n.up {
-			n.synced()
-			n.pump()
-		}
-	})
+	n.afterDisk(func() { n.finish(r) })
 }
 
 // send fills in the entries as the real driver does: from the log, now.
@@ -234,17 +225,8 @@ func (n *node) send(m raft.Message) {
 	n.w.net.send(n, &packet{m, n.disk.group})
 }
 
-// synced ends a Ready: all of it is durable, so promises leave and the commit index is published.
-func (n *node) synced() {
-	if n.diskFails {
-		n.diskFails = false
-		n.w.stats.DiskErrors++
-		n.w.note("%s: sync fails", n.id)
-		n.crash(n.w.rng.IntN(4))
-		return
-	}
-	r := n.ready
-	n.saved = n.disk
+// finish ends a Ready: promises leave, the commit index is published, and the flush begins.
+func (n *node) finish(r consensus.Ready) {
 	for _, m := range r.Promises {
 		n.w.check.promise(n, m)
 		n.send(m)
@@ -261,6 +243,9 @@ func (n *node) synced() {
 	n.disk.committed = r.Committed
 	n.core.Advance()
 	n.busy = false
+	if r.Flush {
+		n.beginFlush()
+	}
 }
 
 func (n *node) resume() {
@@ -314,7 +299,7 @@ func (n *node) purge() {
 	n.disk.record = n.disk.recordAt(base.Index)
 	n.disk.log = append([]raft.Entry(nil), n.disk.log[base.Index-n.disk.base.Index:]...)
 	n.disk.base = base
-	n.saved = n.disk
+	n.save(n.saved.last())
 	n.pump()
 }
 

@@ -79,7 +79,7 @@ func (n *node) purgeTo(last raft.Index) {
 		d.base, d.log = raft.Mark{Index: e.Index, Term: e.Term}, slices.Clone(d.log[last-d.base.Index:])
 	}
 	d.floor = max(d.floor, floor)
-	n.saved = *d
+	n.save(n.saved.last())
 }
 
 func (n *node) learnPurge() {

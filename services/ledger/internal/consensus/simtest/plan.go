@@ -205,6 +205,8 @@ func (w *world) harm(n *node, a action) {
 		if w.async && w.mayWipe(n) {
 			n.losePower()
 			w.after(a.time, n.start)
+		} else if !w.async {
+			w.blackout(a)
 		}
 	case fullDisk:
 		n.fill(a.time + int64(a.mode)*notice/2)

@@ -33,6 +33,9 @@ type Stats struct {
 
 	Tears, PowerLosses, FullDisks, Upgrades, Learned int
 
+	Overlaps      int // flushes during which further entries were written
+	LostUnflushed int // entries that a loss of power took before their flush
+
 	Purges, Floors, Minorities, Recoveries, Changes, Bootstraps int // with an Operator
 }
 
@@ -52,6 +55,8 @@ func (s *Stats) Add(o Stats) {
 		{&s.DiskErrors, &o.DiskErrors},
 		{&s.Repeated, &o.Repeated},
 		{&s.Refused, &o.Refused},
+		{&s.Overlaps, &o.Overlaps},
+		{&s.LostUnflushed, &o.LostUnflushed},
 		{&s.Tears, &o.Tears},
 		{&s.PowerLosses, &o.PowerLosses},
 		{&s.FullDisks, &o.FullDisks},
