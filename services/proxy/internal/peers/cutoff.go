@@ -217,6 +217,9 @@ func (a *Announcer) proxyAddress(p *clusterv1.Proxy) string {
 	return p.GetListen()
 }
 
+// directQueryTimeout covers the four round trips of a call on a new connection with TLS to a distant proxy.
+const directQueryTimeout = 750 * time.Millisecond
+
 // fetchReportFromProxy returns the report of the proxy at addr, or nil.
 func (a *Announcer) fetchReportFromProxy(ctx context.Context, addr string) *clusterv1.Proxy {
 	conn, err := a.Cluster.ProxyDialer.Dial(addr)
@@ -224,7 +227,7 @@ func (a *Announcer) fetchReportFromProxy(ctx context.Context, addr string) *clus
 		return nil
 	}
 	defer conn.Close() //nolint:errcheck // the answer has come, or is given up
-	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
+	ctx, cancel := context.WithTimeout(ctx, directQueryTimeout)
 	defer cancel()
 	resp, _ := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{}) // It may be nil.
 	if resp.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY || len(resp.GetProxies()) != 1 {

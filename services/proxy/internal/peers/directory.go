@@ -104,7 +104,7 @@ func (a *Announcer) refreshReportDirectly(ctx context.Context, p *clusterv1.Prox
 		a.peerReports.record(now, asked)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
+	ctx, cancel := context.WithDeadline(ctx, asked.Add(route.PollInterval)) // The other proxies' next turn waits.
 	defer cancel()
 	conn, err := a.network.Dial(ctx, "tcp", addr)
 	if err == nil {
