@@ -19,7 +19,8 @@ import (
 )
 
 // lookTime bounds a look at the topic of a plain send. The send works also while no config sync node leads.
-const lookTime = 300 * time.Millisecond
+// With TLS, the look takes six round trips to nodes that may be far away.
+const lookTime = 1500 * time.Millisecond
 
 // lookAtTopic returns the entry of a topic in a broker group, or nil if the table has none.
 func (a *app) lookAtTopic(ctx context.Context, n admin.Nodes, name string, wait time.Duration) (*config.Topic, error) {
