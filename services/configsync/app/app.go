@@ -151,6 +151,7 @@ func (a *app) openTables() error {
 
 func (a *app) openConns() error {
 	a.env.Machine.Network.Prefetch(a.cfg.Peers...) // A slave first dials another slave when that becomes the master.
+	a.env.Machine.Network.Prefetch(a.cfg.Standby...)
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		Credentials: a.rights.Credentials(), Network: a.env.Machine.Network,
 		TLS: a.cfg.TLS.TLS(), MaxBackoff: replica.MaxReconnectPause, Log: a.env.Logger, Providers: a.providers(),

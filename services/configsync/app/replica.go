@@ -42,6 +42,7 @@ func (a *app) isReachable(ctx context.Context, addr string) bool {
 	if err != nil {
 		return false
 	}
+	_ = a.env.Machine.Network.AwaitNames(ctx, addr) // A slow lookup says nothing about the peer.
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	for {
