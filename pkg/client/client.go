@@ -70,7 +70,7 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	set, err := nodes.NewStorages(o.Addresses, dialer, o.Roster)
+	set, err := nodes.NewStorages(o.Addresses, dialer, o.Network, o.Roster)
 	if err != nil {
 		return nil, err
 	}

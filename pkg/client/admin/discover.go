@@ -121,6 +121,8 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 	}
 	var asking sync.WaitGroup
 	defer asking.Wait()
+	o.Network.Prefetch(s.also...)
+	o.awaitNames(ctx, s.given...)
 	// The first answer is waited for longer: without one there is nothing to go on with.
 	first, hurry := context.WithTimeout(ctx, min(3*o.Patience, o.Timeout))
 	defer hurry()
@@ -137,6 +139,7 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 				continue
 			}
 			asking.Go(func() {
+				o.awaitNames(ctx, addr)
 				ctx, cancel := context.WithTimeout(ctx, limit)
 				defer cancel()
 				said, err := describe(ctx, conns, addr)
@@ -206,6 +209,9 @@ func describe(ctx context.Context, conns *grpcx.Conns, addr string) (*clusterv1.
 
 // explainSilence makes an error name the node, and a timeout say that the node was silent.
 func explainSilence(err error, addr string) error {
+	if e := errdefs.As(err); e != nil && strings.HasPrefix(e.Msg, lookupText) {
+		return errSilent.WithMsg("%s", e.Msg).WithRemedy("%s", e.Remedy).With("address", addr)
+	}
 	if class := errdefs.ClassOf(err); class == errdefs.DeadlineExceeded || class == errdefs.Canceled {
 		return errSilent.WithMsg("no answer from %s", addr).With("address", addr)
 	}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -65,6 +66,23 @@ func (o Options) config(n Nodes) config.Options {
 		c.OnRetry = func(err error, _ time.Duration) { o.OnRetry(n.Name, err) }
 	}
 	return c
+}
+
+// awaitNames waits for the first lookups of the addresses' hosts, which may take longer than Patience.
+func (o Options) awaitNames(ctx context.Context, addresses ...string) {
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	_ = o.Network.AwaitNames(ctx, addresses...) // The calls report it.
+}
+
+// lookupError returns an error if DNS has yet to answer the first lookup of an address's host. It does not wait.
+func (o Options) lookupError(ctx context.Context, address string) error {
+	now, cancel := context.WithCancel(ctx)
+	cancel()
+	if err := o.Network.AwaitNames(now, address); err != nil {
+		return errSilent.WithMsg("dial tcp: %v", err).WithRemedy("check the DNS servers of the machine that makes this call")
+	}
+	return nil
 }
 
 // reconnect is the longest pause between two tries to connect, so that Status soon shows a node that is back.

@@ -231,6 +231,7 @@ func askAll[S any](
 	nodes, patience := make([]diagnosis.Node[S], len(addresses)), c.statusPatience()
 	for i, addr := range addresses {
 		all.Go(func() {
+			c.o.awaitNames(ctx, addr)
 			st, err := await(ctx, &c.probes, question+" "+addr, patience, func(ctx context.Context) (none S, _ error) {
 				conn, err := c.conns.Get(addr)
 				if err != nil {
@@ -240,7 +241,7 @@ func askAll[S any](
 			})
 			nodes[i] = diagnosis.Node[S]{Addr: addr, Status: st}
 			if err != nil {
-				nodes[i].Err = explainSilence(err, addr)
+				nodes[i].Err = explainSilence(cmp.Or(c.o.lookupError(ctx, addr), err), addr)
 			}
 		})
 	}

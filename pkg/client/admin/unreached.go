@@ -19,6 +19,9 @@ const (
 	callerRejected             // The node runs, and does not accept this caller.
 )
 
+// lookupText begins the error of a name that was not resolved.
+const lookupText = "dial tcp: lookup "
+
 // callFailureOf classifies the error of a call. gRPC passes the errors of the network on only as text, so this is the
 // one place that searches a message.
 func callFailureOf(err error) callFailure {
@@ -32,7 +35,7 @@ func callFailureOf(err error) callFailure {
 	switch text := strings.ReplaceAll(e.Msg, e.Meta["address"], ""); {
 	case strings.HasSuffix(text, "connection refused"):
 		return portClosed
-	case strings.Contains(text, "dial tcp: lookup "):
+	case strings.Contains(text, lookupText):
 		return nameUnresolved
 	case strings.Contains(text, "tls"), strings.Contains(text, "certificate"):
 		return callerRejected

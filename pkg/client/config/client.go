@@ -99,7 +99,7 @@ func Dial(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := newSet(o.Addresses, dialer, o.Roster)
+	all, err := newSet(o.Addresses, dialer, o.Network, o.Roster)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // set is the nodes, and the master as far as it is known.
@@ -31,10 +32,10 @@ type node struct {
 	ungated grpc.ClientConnInterface // for what the nodes of all broker groups serve alike
 }
 
-func newSet(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (s set, err error) {
+func newSet(addresses []string, dialer *grpcx.Dialer, via *network.Network, r *roster.Roster) (s set, err error) {
 	s.Set, err = nodes.New(addresses, dialer, nodes.Kind[*node, *configsyncv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
-		Report: nodes.ConfigSyncReport, Roster: r,
+		Report: nodes.ConfigSyncReport, Roster: r, Network: via,
 		New: func(addr string, conn *grpc.ClientConn) *node {
 			admin := configsyncv1.NewConfigAdminServiceClient(conn)
 			return &node{addr: addr, conn: s.Gate(addr, conn), admin: admin, ungated: conn}

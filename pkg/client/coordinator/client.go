@@ -121,7 +121,7 @@ func Dial(o Options) (*Client, error) {
 		return nil, err
 	}
 	o.Config.Roster = cmp.Or(o.Storage.Roster, o.Config.Roster, roster.New(roster.Options{}))
-	if c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer, o.Config.Roster); err != nil {
+	if c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer, o.Storage.Network, o.Config.Roster); err != nil {
 		return nil, err
 	}
 	c.detours = nodes.NewDetours(c.storages)

@@ -74,7 +74,7 @@ func newLeaders(o config.Options) (*leaders, error) {
 	}
 	l := &leaders{dialer: dialer}
 	l.Set, err = nodes.New(o.Addresses, dialer, nodes.Kind[*node, *config.NodeStatus]{
-		Example: "config sync node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
+		Example: "config sync node, such as 127.0.0.1:10921", Timeout: 2 * time.Second, Network: o.Network,
 		Report: nodes.ConfigSyncReport, Roster: o.Roster,
 		New: func(addr string, conn *grpc.ClientConn) *node {
 			n := &node{addr: addr, admin: configsyncv1.NewConfigAdminServiceClient(conn)}

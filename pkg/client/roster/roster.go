@@ -113,6 +113,11 @@ func (r *Roster) Admit(ctx context.Context, addr string, ask Ask) error {
 	if err := ask(ctx); err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // the call says what service it is
 		return err
 	}
+	if r.knows(addr) {
+		if err := r.Survey(ctx); err != nil { // The first survey may have ended before DNS answered.
+			return err
+		}
+	}
 	return r.Refusal(addr)
 }
 

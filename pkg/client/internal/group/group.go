@@ -83,13 +83,17 @@ func (s Set) asked(more ...string) []string {
 // the leader among these is of the newest term, it does not wait for the others.
 func (s Set) Find(ctx context.Context) (*Node, error) {
 	asked := s.asked()
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
 	answers := make(chan reply, len(asked))
 	for _, addr := range asked {
-		all.Go(func() { answers <- s.AskMember(ctx, addr) })
+		all.Go(func() {
+			ctx, release := s.SurveyContext(ctx, addr)
+			defer release()
+			answers <- s.AskMember(ctx, addr)
+		})
 	}
 	var got []reply
 	for range asked {

@@ -117,13 +117,17 @@ func countOwn(seeds []string, group, got []reply) (n int) {
 // choice, or nil.
 func (s Set) survey(ctx context.Context, more ...string) *choice {
 	asked := s.asked(more...)
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
 	answers := make(chan reply, len(asked))
 	for _, addr := range asked {
-		all.Go(func() { answers <- s.Ask(ctx, addr) })
+		all.Go(func() {
+			ctx, release := s.SurveyContext(ctx, addr)
+			defer release()
+			answers <- s.Ask(ctx, addr)
+		})
 	}
 	before := s.identity.chosen.Load()
 	var c *choice

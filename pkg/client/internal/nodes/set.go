@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -24,8 +25,9 @@ var ErrClosed = errdefs.New(errdefs.Canceled, "CLIENT_CLOSED", "the client is cl
 
 // Kind is what the nodes of one service have in common.
 type Kind[N comparable, S any] struct {
-	Example string        // what to name, such as an address
-	Timeout time.Duration // bounds a survey
+	Example string           // what to name, such as an address
+	Timeout time.Duration    // bounds a survey
+	Network *network.Network // the dialer's
 	New     func(addr string, conn *grpc.ClientConn) N
 	Status  func(context.Context, N) (S, error)
 	// Elects says that the node's group replaces its master by itself, and that an old one confirms nothing; may be nil.
@@ -128,6 +130,7 @@ func (s *Set[N, S]) Get(addr string) (N, error) {
 	if there {
 		return n, nil
 	}
+	s.kind.Network.Prefetch(s.addresses...) // The others may first be needed when DNS is slow.
 	conn, err := s.dial(addr)
 	if err != nil {
 		return n, err
@@ -194,14 +197,22 @@ func (s *Set[N, S]) status(ctx context.Context, addr string) Reply[N, S] {
 	return Reply[N, S]{n, st, Explain(err, addr)}
 }
 
+// SurveyContext bounds a survey's question to one address. Its time begins after the first lookup of the host.
+func (s *Set[N, S]) SurveyContext(ctx context.Context, addr string) (context.Context, context.CancelFunc) {
+	_ = s.kind.Network.AwaitNames(ctx, addr) // The call reports it.
+	return context.WithTimeout(ctx, s.kind.Timeout)
+}
+
 // Survey asks every address for its status at once.
 func (s *Set[N, S]) Survey(ctx context.Context, addrs []string) []Reply[N, S] {
-	ctx, cancel := context.WithTimeout(ctx, s.kind.Timeout)
-	defer cancel()
 	replies := make([]Reply[N, S], len(addrs))
 	var all sync.WaitGroup
 	for i, addr := range addrs {
-		all.Go(func() { replies[i] = s.status(ctx, addr) })
+		all.Go(func() {
+			ctx, cancel := s.SurveyContext(ctx, addr)
+			defer cancel()
+			replies[i] = s.status(ctx, addr)
+		})
 	}
 	all.Wait()
 	return s.siftAll(addrs, replies)
@@ -248,13 +259,15 @@ const pollEvery = 200 * time.Millisecond
 // poll is a Survey that a silent node does not hold up where the group elects: the others are asked again meanwhile,
 // until the status of one of them suffices.
 func (s *Set[N, S]) poll(ctx context.Context, addrs []string, suffices func(S) bool) []Reply[N, S] {
-	ctx, cancel := context.WithTimeout(ctx, s.kind.Timeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	replies := make([]Reply[N, S], len(addrs))
 	var replied atomic.Int64
 	var all sync.WaitGroup
 	for i, addr := range addrs {
 		all.Go(func() {
+			ctx, release := s.SurveyContext(ctx, addr)
+			defer release()
 			replies[i] = s.status(ctx, addr)
 			if replied.Add(1) == int64(len(addrs)) {
 				cancel()

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -66,12 +67,12 @@ type Waits struct {
 }
 
 // NewStorages is New for storages; r may be nil.
-func NewStorages(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (Storages, error) {
+func NewStorages(addresses []string, dialer *grpcx.Dialer, via *network.Network, r *roster.Roster) (Storages, error) {
 	var s Storages
 	var err error
 	s.Set, err = New(addresses, dialer, Kind[*Node, *storagev1.StatusResponse]{
 		Example: "storage, such as 127.0.0.1:10911", Timeout: surveyTimeout,
-		Report: storageReport, Roster: r, Storages: true,
+		Report: storageReport, Roster: r, Storages: true, Network: via,
 		New: func(addr string, conn *grpc.ClientConn) *Node {
 			w := &watch{
 				conn: s.Gate(addr, conn), calls: map[context.Context]context.CancelCauseFunc{},

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 )
@@ -39,7 +39,8 @@ type brokerEntry struct {
 
 // ReadBroker asks a RocketMQ 5 broker for its users and their policies. The passwords cross the network in clear.
 func ReadBroker(ctx context.Context, addr string, user remoting.Credentials) (*Accounts, error) {
-	conn, err := remoting.Connect(ctx, (&net.Dialer{}).DialContext, addr, maxAnswer)
+	var system *network.Network
+	conn, err := remoting.Connect(ctx, system.Dial, addr, maxAnswer)
 	if err != nil {
 		return nil, err
 	}

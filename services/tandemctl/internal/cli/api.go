@@ -92,6 +92,13 @@ func (a *app) connections() (*grpcx.Conns, error) {
 	return &grpcx.Conns{Dial: dialer.Dial}, nil
 }
 
+// awaitNames waits for the first lookups of the addresses' hosts, which may take longer than nodePatience.
+func (a *app) awaitNames(ctx context.Context, addresses ...string) {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	_ = a.network.AwaitNames(ctx, addresses...) // The calls report it.
+}
+
 // withOwnAPI runs the service for a cluster in this process, and calls f with it.
 func withOwnAPI(c *admin.Cluster, f func(*adminAPI) error) error {
 	conn, stop, err := adminapi.InProcess(c)
@@ -138,6 +145,7 @@ func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
 func (a *app) askLayouts(
 	ctx context.Context, conns *grpcx.Conns, addresses []string,
 ) ([]*adminv1.GetLayoutResponse, error) {
+	a.awaitNames(ctx, addresses...)
 	ctx, cancel := context.WithTimeout(ctx, min(2*a.nodePatience(), a.timeout)) // The proxy may wait for a silent node.
 	defer cancel()
 	layouts := make([]*adminv1.GetLayoutResponse, len(addresses))

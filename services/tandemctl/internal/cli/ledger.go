@@ -27,6 +27,13 @@ func (a *app) ledgerCommand() *cobra.Command {
 			"  tandemctl ledger get --from first\n" +
 			"  tandemctl ledger status -w",
 	})
+	cmd.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		if err := cmd.Root().PersistentPreRunE(cmd, args); err != nil {
+			return err
+		}
+		a.awaitNames(cmd.Context(), trimmed(a.ledgerAddr)...) // --timeout may have to cover the lookup of the leader.
+		return nil
+	}
 	a.addrFlag(cmd, &a.ledgerAddr, "ledger's nodes", ledgerAddrVar, defaultLedgerAddr)
 	cmd.AddCommand(a.ledgerAppendCommand(), a.ledgerGetCommand(), a.ledgerTailCommand(), a.ledgerStatusCommand(),
 		a.ledgerTransferCommand(), a.ledgerBootstrapCommand(), a.ledgerPurgeCommand(),

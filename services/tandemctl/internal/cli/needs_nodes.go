@@ -44,6 +44,7 @@ func (a *app) describeAny(
 		return nil, err
 	}
 	defer func() { _ = conns.Close() }() // Nothing is under way any more.
+	a.awaitNames(ctx, addresses...)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	answers, errs := make([]*clusterv1.DescribeResponse, len(addresses)), make([]error, len(addresses))
