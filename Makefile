@@ -170,17 +170,17 @@ lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have 
 
 DURATION ?= 10m
 
-REPLAY ?= $(if $(filter 1,$(ORDINARY)),0,1)
+REPLAY ?= 1
 
 # The changed runtime has all packages compiled anew.
 .PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 FORCED=1 TWICE=1 REPLAY=0).
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 DISTANCE=far FORCED=1 TWICE=1 REPLAY=0).
 	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
 	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
 	  go test -c -vet=off -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
-	  $(if $(filter 1,$(ORDINARY)),-ordinary)
+	  $(if $(filter 1,$(ORDINARY)),-ordinary) -distance $(or $(DISTANCE),mixed)
 
 .PHONY: simulate-mutants
 simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
@@ -310,7 +310,7 @@ ci-system: build ## The second half: the demo, the console, automatic failover, 
 .PHONY: ci-background
 ci-background:
 	@nice -n 19 .ci/stage simulate $(MAKE) simulate SEEDS=8 DURATION=150s FORCED=1
-	@nice -n 19 .ci/stage ordinary-day $(MAKE) simulate ORDINARY=1 REPLAY=1 SEEDS=1 LAYOUT=standby DURATION=6m FAULTS=swap,standby-off,master-crash,master-restart
+	@nice -n 19 .ci/stage ordinary-day $(MAKE) simulate ORDINARY=1 SEEDS=1 LAYOUT=standby DURATION=6m FAULTS=swap,standby-off,master-crash,master-restart
 	@nice -n 19 .ci/stage simulated-scenes $(BIN)/sim.test -test.timeout 30m
 	@nice -n 19 .ci/stage lint $(MAKE) lint
 

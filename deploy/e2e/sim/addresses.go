@@ -49,6 +49,7 @@ func (e *episode) slaveOf(g *world.Group) *world.Machine {
 // readdress replaces a machine, and gives the operator and the monitor a client that knows its new address.
 func (e *episode) readdress(ctx context.Context, m *world.Machine) {
 	e.reconnect(ctx, func() { e.destroy(m, time.Time{}, m.Replace) })
+	e.layPaths()
 	e.logf("run", "%s is %s", m.Name, m.Host.Addr)
 }
 

@@ -26,7 +26,7 @@
 // too, so a program mostly plays the same history for a seed again. On an unchanged Go a seed plays nearly the same
 // faults again, but not the same history.
 //
-// That is the case with REPLAY=0, or with another Go than 1.26. The faults with a star are then left out.
+// That is the case with REPLAY=0, or with another Go than 1.26. The faults and conditions with a star are then left out.
 //
 // # What a run plays
 //
@@ -85,6 +85,34 @@
 // archive, unless it has expired, or lies in a gap or a lite topic.
 //
 // In one run of three all processes export spans, and each trace is checked at the end.
+//
+// # Distance
+//
+// For each seed and layout, one form is near and the other one is far. `DISTANCE=near` or `far` makes all runs alike,
+// as does the flag `-distance` of `bin/sim.test`. A near run has round trips of 0.2 to 0.6 ms, no limit on rates, and
+// the bounds that this page names. In a far run the seed chooses these conditions, which count as no fault:
+//
+//   - Round trips take 1 to 5 ms within a site. One of three nodes is up to 80 ms away.
+//   - A witness, the other pair of `mutual`, a standby, separate proxies and the clients are up to 150 ms away.
+//   - A link between two sites' machines carries 5 or 25 MB/s. Its connections share a buffer* of 256 KiB.
+//   - A sync* takes up to 20 ms.
+//   - The configurations mostly have host names. A service's lookup takes up to 6 s, from the start or from the
+//     cluster's first healthy moment on.
+//
+// Unless it has retention or limits catch-ups, a far run ends with two loads beside the other applications:
+//
+//   - `rush`: A classic producer makes 200 asynchronous sends a second to one queue. Meanwhile the proxies' connections
+//     are reset, or the master hands over, crashes or has a false death. Only the last may fail a send (`noticed`). A
+//     message that got SEND_OK or FLUSH_SLAVE_TIMEOUT must be in the queue (`lost`), in its order (`reordered`).
+//   - `backlog`: A classic consumer catches up with up to 512 queues, or with 115 MB. No pull may fail, and each message
+//     may cross the link to the proxy only once. The consumer has the link's time for the bytes, and 1.2 round trips for
+//     each eight pulls (`client-stalls`).
+//
+// Only these bounds grow in a far run:
+//
+//   - A broker group's pause after a `crash`, a `silence` or an ordinary step grows by 10 round trips between its nodes,
+//     4 to its witness, and 22 syncs. A switch of sites gets 10 round trips to the standby, and 22 syncs.
+//   - The 3 s of `noticed` grow by 4 round trips on the whole way from a client to a slave, and 2 syncs.
 //
 // # Checks
 //
@@ -155,8 +183,8 @@
 //
 // With `ORDINARY=1`, a run plays one fault or planned step at a time. The next step begins when the cluster is
 // healthy and the clients have recovered. The load is light, the bucket works, and the configurations have host
-// names. `REPLAY` is 0 unless you set it. To play one run again, add `-ordinary` to the flags of `bin/sim.test`. CI
-// plays four steps with a standby. FAULTS chooses among the steps of ordinary.go:
+// names. To play one run again, add `-ordinary` to the flags of `bin/sim.test`. CI plays four steps with a standby.
+// FAULTS chooses among the steps of ordinary.go:
 //
 //   - `master-crash`, `crash`: The master, or another machine, is killed and returns after 1, 15 or 50 s.
 //   - `master-silence`, `silence`: It loses its network or its power. Without failover, a master keeps its power.
@@ -222,6 +250,6 @@
 // one is retired. FIFO and priority topics and their groups are reset, but never changed or deleted. FIFO groups
 // never give a message up, and the dead letters of priority topics are not resent. Topics are deleted, and broker
 // groups added or retired, only between episodes. An episode empties at most one folder. No fault touches the
-// operator's links, and applications are anonymous. Only the ordinary day has host names in the configurations, and a
-// plain pull consumer.
+// operator's links, and applications are anonymous. Only the ordinary day has a plain pull consumer. The operator, the
+// bucket and a clone are always near, applications look names up at once, and no link loses packets.
 package sim

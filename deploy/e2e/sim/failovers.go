@@ -54,9 +54,9 @@ func (e *episode) crashSettled(ctx context.Context, other *world.Machine) {
 	e.takeDown("kill -9", m, services, func() []func() { return each(services, (*world.Service).Kill) })
 	e.demandPut(ctx, g, crashBound)
 	if e.Form == world.Services {
-		time.Sleep(unnoticedPause)
+		time.Sleep(e.clientPause())
 		for _, s := range apps.Streams() {
-			e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)
+			e.report(e.history.Disturbances(s.Topic, began, e.clientPause())...)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func rejectBothWays(m *world.Machine) func(*simnet.Host) func() {
 }
 
 func (r *run) demandPut(ctx context.Context, g *world.Group, bound time.Duration) {
-	took, bound := r.timeToPut(ctx, g), bound+r.witnessTime(g)
+	took, bound := r.timeToPut(ctx, g), bound+r.witnessTime(g)+r.conditions.changeDelay()
 	r.logf("run", "%s has confirmed a put %v after the fault; the bound is %v", g.Name, took, bound)
 	if took > bound {
 		r.reportf(judge.GroupStalls, "%s has confirmed no put for %v after a single fault, and the bound is %v",

@@ -102,7 +102,7 @@ func (e *episode) playStep(ctx context.Context, s step) bool {
 		begun, pause := e.countEpochs(ctx, g)-epochs[g], e.now.viewOf(g).longestPause
 		e.logFault("run", "%s has begun %d epochs, and has paused for %v", g.Name, begun, pause.Round(time.Millisecond))
 		e.report(judge.CheckElections(g.Name, s.name, begun, cost.elections[g])...)
-		if bound := max(cost.pauses[g], plannedPause); pause > bound {
+		if bound := max(cost.pauses[g], plannedPause) + e.conditions.changeDelay(); pause > bound {
 			e.reportf(judge.GroupStalls, "%s has confirmed no put for %v in the step %q, and the bound is %v",
 				g.Name, pause, s.name, bound)
 		}
@@ -188,6 +188,7 @@ func (e *episode) swapAddresses(_ context.Context, g *world.Group) impact {
 	h := e.stopAll(a.Name+" and "+b.Name+" swap their addresses behind outdated names", a, b)
 	start, ofA, ofB := h.heal, a.Host, b.Host
 	h.heal = inTurn(a.MoveTo(ofB), b.MoveTo(ofA))
+	e.layPaths()
 	start()
 	time.Sleep(e.between(5*time.Second, 30*time.Second))
 	e.heal(h)

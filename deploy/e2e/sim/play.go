@@ -26,9 +26,10 @@ import (
 
 // Options say what a run plays.
 type Options struct {
-	Seed   uint64
-	Layout world.Layout
-	Form   world.Form
+	Seed     uint64
+	Layout   world.Layout
+	Form     world.Form
+	Distance Distance
 	// Duration is the simulated time within which episodes begin.
 	Duration time.Duration
 	// Ordinary plays an ordinary day in place of episodes.
@@ -45,13 +46,14 @@ type Options struct {
 type run struct {
 	Options
 	*timeline
-	kinds   []faultKind
-	steps   []step
-	dice    *rand.Rand // of the goroutine of the episodes
-	world   *world.World
-	busy    bool // goroutines are late now and then, on all machines
-	history *judge.History
-	now     *situation
+	kinds      []faultKind
+	steps      []step
+	dice       *rand.Rand // of the goroutine of the episodes
+	world      *world.World
+	busy       bool // goroutines are late now and then, on all machines
+	history    *judge.History
+	now        *situation
+	conditions conditions
 	// disasters are those that the run may play. The one whose turn is next comes first.
 	disasters []disaster
 	// longArchive says that the run has an archive, and is at least a longRun.
@@ -119,7 +121,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r := &run{
 		Options: o, timeline: newTimeline(o.Timeline), history: judge.New(),
 		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), transcripts: map[string]*transcript{},
-		restorer: newRestorer(), cases: chooseCases(o, stream.Sum64()),
+		restorer: newRestorer(), cases: chooseCases(o, stream.Sum64()), conditions: chooseConditions(o, stream.Sum64()),
 	}
 	archive := o.Layout.Standby || archives(o.Seed, stream.Sum64())
 	r.longArchive = archive && o.Duration >= longRun && !o.Ordinary
@@ -134,6 +136,9 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	var diskSync time.Duration
 	if replay.Available() {
 		diskSync, r.busy = pick(r.dice, []time.Duration{0, 1, 1, 8})*time.Millisecond, r.dice.IntN(3) == 0 && !o.Ordinary
+		if r.conditions.far { // Its machines have sync times of their own, which this one only varies.
+			diskSync = time.Millisecond
+		}
 		r.logFault("run", "a sync takes up to %v; the machines are busy: %t", diskSync, r.busy)
 	}
 	cluster := world.Options{
@@ -142,7 +147,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		Rights:    o.Seed%3 == 2 || o.Layout.Standby && o.Seed%3 == 1,
 		Retention: o.Seed%4 == 0 || o.Layout.Standby && o.Seed%4 == 1,
 		AgeLimit:  o.Layout.Standby || o.Seed%2 == 1, Spans: chooseSpans(o.Seed, stream.Sum64()),
-		Archive: archive, Auditor: auditor{r}, Expiry: r.longArchive && o.Seed%2 == 0,
+		Archive: archive, Auditor: auditor{r}, Expiry: r.longArchive && o.Seed%2 == 0, Named: r.conditions.lookup > 0,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	}
@@ -154,11 +159,17 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
 	r.ownHours, r.disasters = r.chooseRetentions(), r.chooseDisasters()
 	r.logSettings()
+	r.applyConditions()
 	r.apps = apps.New(apps.Options{
 		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: r.addressList(), Harmed: r.isHarmed,
 		History: r.history, SlowConsumer: r.world.Retention, Absences: r.fallsBehind(), Ordinary: o.Ordinary, Log: r.log,
 		Dice: rand.New(rand.NewPCG(^o.Seed, stream.Sum64())), SecondLiteGroup: r.cases.secondLiteGroup,
+		StartTime: r.requestDelay(),
 	})
+	return r, r.connectOperator(ctx)
+}
+
+func (r *run) connectOperator(ctx context.Context) error {
 	keys, err := rights.ParseKeys([]byte(world.ClusterKey))
 	if err == nil {
 		sockets := r.world.WithCorrectNames(r.world.Net.NewHost().NewSockets())
@@ -168,7 +179,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		}
 		r.cluster, err = r.openCluster(ctx)
 	}
-	return r, err
+	return err
 }
 
 func (r *run) logSettings() {
@@ -217,15 +228,17 @@ func (r *run) play(ctx context.Context) {
 	if r.busy {
 		defer r.keepBusy(ctx)()
 	}
+	r.now.beginProbes()
 	r.watching = startTask(sending, r.watch)
 	healthy := r.recover(ctx, nil)
+	r.world.SetLookupTime(r.conditions.lookup)
 	all.Go(func() { r.apps.Run(ctx, sending.Done()) })
 	if r.Ordinary {
 		defer func() {
 			r.seeLogs()
-			r.report(r.history.BeyondAllowances(unnoticedPause)...)
+			r.report(r.history.BeyondAllowances(r.clientPause())...)
 		}()
-		healthy = healthy && r.playOrdinaryDay(ctx)
+		healthy = healthy && r.playOrdinaryDay(ctx) && r.playLoads(ctx)
 	} else {
 		healthy = healthy && r.playEpisodes(ctx)
 	}
@@ -242,6 +255,9 @@ func (r *run) playEpisodes(ctx context.Context) bool {
 		if n == 2 && !r.playProcedure(ctx) || !r.playEpisode(ctx, n) {
 			return false
 		}
+	}
+	if !r.playLoads(ctx) {
+		return false
 	}
 	r.loseForGood(ctx)
 	return true

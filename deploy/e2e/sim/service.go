@@ -154,6 +154,14 @@ func (s *situation) restartClocks(machines []*world.Machine) {
 	}
 }
 
+// beginProbes starts the bounds of the broker groups, which get no put while the tables are created. It takes mu.
+func (s *situation) beginProbes() {
+	defer s.lock()()
+	for _, g := range s.world.Groups {
+		s.views[g].disturbed = time.Now()
+	}
+}
+
 // dependsOn reports whether a fault of a machine may pause a group. A slave that the master does not wait for, and a
 // witness, matter only while the group has to do without another member.
 func (s *situation) dependsOn(g *world.Group, m *world.Machine) bool {

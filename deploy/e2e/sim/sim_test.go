@@ -20,6 +20,7 @@ var (
 	seed       = flag.Uint64("seed", 0, "the seed that TestSeed plays; 0: none")
 	layoutName = flag.String("layout", "3", "3, 5, witness, mutual, sync, async or standby")
 	formName   = flag.String("form", "broker", "broker or services")
+	distance   = flag.String("distance", string(Mixed), "near, far, or mixed: the seed chooses")
 	duration   = flag.Duration("duration", 10*time.Minute, "the simulated time within which episodes begin")
 	faultNames = flag.String("faults", "", "the kinds of faults, with commas; empty: all")
 	ordinary   = flag.Bool("ordinary", false, "play an ordinary day, whose steps -faults names")
@@ -80,6 +81,10 @@ func TestSeed(t *testing.T) {
 	}
 	o := Options{Seed: *seed, Duration: *duration, Ordinary: *ordinary, Timeline: os.Stdout}
 	o.Faults = strings.FieldsFunc(*faultNames, func(r rune) bool { return r == ',' })
+	var err error
+	if o.Distance, err = FindDistance(*distance); err != nil {
+		t.Fatal(err)
+	}
 	play(t, o, *layoutName, *formName, func(result Result) {
 		if *resultFile == "" {
 			return

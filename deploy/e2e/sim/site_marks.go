@@ -29,7 +29,7 @@ func (e *episode) atSite(
 	ctx context.Context, g *world.Group, site []*world.Machine, f func(*admin.Cluster) error,
 ) error {
 	access := e.access
-	access.Network = network.New(site[0].Host.NewSockets())
+	access.Network = network.New(e.world.WithCorrectNames(site[0].Host.NewSockets()))
 	cluster, err := admin.OpenAt(ctx, admin.Layout{Clustered: true, Brokers: []admin.Nodes{nodesOf(g, site)}}, access)
 	if err != nil {
 		return err

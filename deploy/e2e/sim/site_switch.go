@@ -52,10 +52,11 @@ func (e *episode) switchTo(ctx context.Context, m *world.Machine) error {
 		}
 	})
 	err = e.changeSite(ctx, m, storagev1.SiteAction_SITE_ACTION_SWITCH)
-	time.Sleep(switchBound + lookInterval)
+	bound := switchBound + e.conditions.switchDelay()
+	time.Sleep(bound + lookInterval)
 	probing.stop()
 	e.countCase("planned switches", "the switch to %s has held puts up for %v", m.Name, longest)
-	if longest > switchBound {
+	if longest > bound {
 		e.reportf(judge.GroupStalls, "the switch to %s has left the group without puts for %v", m.Name, longest)
 	}
 	return err
@@ -152,7 +153,7 @@ func (e *episode) runDrill(ctx context.Context, g *world.Group) error {
 	e.heal(stopped)
 	time.Sleep(noticeTime)
 	for _, s := range apps.Streams() {
-		e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)
+		e.report(e.history.Disturbances(s.Topic, began, e.clientPause())...)
 	}
 	return err
 }

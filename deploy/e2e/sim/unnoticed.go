@@ -45,13 +45,13 @@ func (e *episode) restartInTurn(ctx context.Context, m *world.Machine) {
 			return
 		}
 	}
-	time.Sleep(unnoticedPause)
+	time.Sleep(e.clientPause())
 	for _, s := range apps.Streams() {
 		if s.Classic && e.world.LocalRoutes { // the manual says that these clients notice the stop of their proxy
 			continue
 		}
-		e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)
-		e.report(e.history.Pauses(s.Topic, began, lastMishap(e.world), unnoticedPause)...)
+		e.report(e.history.Disturbances(s.Topic, began, e.clientPause())...)
+		e.report(e.history.Pauses(s.Topic, began, lastMishap(e.world), e.clientPause())...)
 	}
 }
 
@@ -80,7 +80,7 @@ func (e *episode) loseSlave(m *world.Machine) {
 	time.Sleep(away)
 	for _, s := range apps.Streams() {
 		if s.Classic {
-			e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)
+			e.report(e.history.Disturbances(s.Topic, began, e.clientPause())...)
 		}
 	}
 }

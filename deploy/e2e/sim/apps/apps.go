@@ -75,6 +75,8 @@ type Options struct {
 	SecondLiteGroup bool
 	// Ordinary makes the load light and even, and lets consumers stop only for Restart.
 	Ordinary bool
+	// StartTime is how long a producer is given to start. A real one takes no send before it has its route.
+	StartTime time.Duration
 	// Log takes what a client sees.
 	Log func(client, line string)
 }

@@ -40,17 +40,18 @@ const (
 
 // Codes of answers.
 const (
-	success         = 0
-	systemError     = 1
-	systemBusy      = 2
-	notAvailable    = 14
-	noPermission    = 16
-	noTopic         = 17
-	pullNotFound    = 19
-	pullRetry       = 20
-	pullOffsetMoved = 21
-	queryNotFound   = 22
-	goAway          = 1500
+	success           = 0
+	systemError       = 1
+	systemBusy        = 2
+	flushSlaveTimeout = 12
+	notAvailable      = 14
+	noPermission      = 16
+	noTopic           = 17
+	pullNotFound      = 19
+	pullRetry         = 20
+	pullOffsetMoved   = 21
+	queryNotFound     = 22
+	goAway            = 1500
 )
 
 const (

@@ -19,7 +19,10 @@
 // and subscribes to sessions and gives them up, also with offset options and while its client lists its subscriptions.
 // The producers turn from one session to the next, so that lite topics expire and their names are used again.
 //
+// Rush and ReadBacklog are short, heavy loads with topics of their own. They return what they see, and keep it out of
+// the history.
+//
 // What this package does not do: it leaves out the waits of real clients that no server can shorten. These are gRPC's
 // long pauses between attempts to connect, its wait for a frozen address, and the lock that the classic Go client holds
-// while it connects. It has no asynchronous or one-way sends.
+// while it connects. It has no one-way sends.
 package apps

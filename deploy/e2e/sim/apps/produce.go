@@ -83,6 +83,7 @@ func (a *Apps) produce(ctx context.Context, sending <-chan struct{}, stream Stre
 		producers = append(producers, p)
 		all.Go(func() { p.run(connected) })
 	}
+	time.Sleep(a.o.StartTime)
 	for ; sleepWhile(ctx, sending, s.pause()); s.burst-- {
 		if a.isPaused(stream.Topic) {
 			s.away(0)

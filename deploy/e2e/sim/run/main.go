@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim"
 )
 
 func main() {
@@ -23,6 +25,7 @@ func main() {
 	flag.DurationVar(&s.duration, "duration", 10*time.Minute, "the simulated time of a run")
 	flag.StringVar(&s.faults, "faults", "", "the kinds of faults, with commas; empty: all")
 	flag.BoolVar(&s.ordinary, "ordinary", false, "play ordinary days, whose steps -faults names")
+	flag.StringVar(&s.distance, "distance", string(sim.Mixed), "near, far, or mixed: half of the runs are far")
 	twice := flag.Bool("twice", false, "play each run again, and demand the same history")
 	forced := flag.Int("forced", 0, "fail if the runs have played fewer forced promotions")
 	seeds := flag.String("seeds", "1", "seeds and ranges of them, such as 1-20,35")
@@ -33,6 +36,9 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	jobs, err := plan(*seeds, *layouts, *forms)
+	if err == nil {
+		_, err = sim.FindDistance(s.distance)
+	}
 	var outcomes, repeats []outcome
 	if err == nil {
 		outcomes, err = s.playAll(ctx, jobs, max(*parallel, 1))
@@ -58,6 +64,7 @@ func main() {
 type series struct {
 	program, dir string
 	faults       string
+	distance     string
 	duration     time.Duration
 	ordinary     bool
 }
@@ -68,7 +75,7 @@ func (s series) playAll(ctx context.Context, jobs []job, parallel int) (outcomes
 	if err != nil {
 		return nil, err
 	}
-	sum := sha256.Sum256(fmt.Append(program, s.faults, s.ordinary))
+	sum := sha256.Sum256(fmt.Append(program, s.faults, s.ordinary, s.distance))
 	s.dir = filepath.Join(s.dir, fmt.Sprintf("%.4x-%v", sum, s.duration))
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/pkg/network"
@@ -41,16 +42,56 @@ func (w *World) WithCorrectNames(s network.Sockets) network.Sockets {
 	return resolver{s, w, (*Machine).IP}
 }
 
-// withNames returns the sockets of a process. A machine has its own name in its hosts file.
-func (m *Machine) withNames(s network.Sockets) network.Sockets {
-	return resolver{s, m.w, func(other *Machine) netip.Addr {
-		if other == m {
-			return m.IP()
-		}
-		return other.publishedIP()
-	}}
+// SetLookupTime says how long a service waits for the address of another machine's name.
+func (w *World) SetLookupTime(d time.Duration) {
+	defer w.lock()()
+	w.lookupTime = d
 }
 
+// processSockets are the sockets of a service's process, with its name server.
+type processSockets struct {
+	network.Sockets
+	process *process
+}
+
+// LookupNetIP is the method of net.Resolver. A machine has its own name in its hosts file.
+func (s processSockets) LookupNetIP(ctx context.Context, _, name string) ([]netip.Addr, error) {
+	own := s.process.service.machine
+	if name == own.Name {
+		return []netip.Addr{own.IP()}, nil
+	}
+	unlock := own.w.lock()
+	wait := own.w.lookupTime
+	unlock()
+	if wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-s.process.gone:
+		case <-ctx.Done():
+			return nil, &net.DNSError{Name: name, Err: "i/o timeout", IsTimeout: true, UnwrapErr: ctx.Err()}
+		}
+	}
+	for _, m := range own.w.Machines {
+		if m.Name == name {
+			return []netip.Addr{m.publishedIP()}, nil
+		}
+	}
+	return nil, &net.DNSError{Name: name, Err: "no such host", IsNotFound: true}
+}
+
+// Dial looks a name up within the time of the dial, as net.Dialer does.
+func (s processSockets) Dial(ctx context.Context, protocol, addr string) (net.Conn, error) {
+	if name, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(name) == nil {
+		found, err := s.LookupNetIP(ctx, "ip", name)
+		if err != nil {
+			return nil, &net.OpError{Op: "dial", Net: protocol, Err: err}
+		}
+		addr = net.JoinHostPort(found[0].String(), port)
+	}
+	return s.Sockets.Dial(ctx, protocol, addr)
+}
+
+// resolver finds a machine by its name at once.
 type resolver struct {
 	network.Sockets
 	w      *World

@@ -99,7 +99,7 @@ func (s *Service) start(ctx context.Context) *process {
 	s.disk.SetHook(p.beforeDisk)
 	bootID := fmt.Sprint(m.Name, "-boot-", m.boot)
 	machine := service.Machine{
-		Network: network.New(m.withNames(aliased{p.sockets, m.alias, m.Host.Addr})), FS: s.disk,
+		Network: network.New(processSockets{aliased{p.sockets, m.alias, m.Host.Addr}, p}), FS: s.disk,
 		BootID:    func(string) string { return bootID },
 		Addresses: func() []netip.Prefix { return []netip.Prefix{netip.PrefixFrom(m.Host.Addr, 24)} },
 	}

@@ -73,6 +73,7 @@ type World struct {
 	allListed  bool
 	drill      bool
 	redirected bool
+	lookupTime time.Duration
 }
 
 // Group is a broker group.
