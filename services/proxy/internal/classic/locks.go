@@ -7,6 +7,7 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
@@ -23,6 +24,10 @@ const (
 	// than maxLocalRenewalAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockLifetime,
 	// or if it has not learned of it, gives the queue to no other member for 35 s.
 	localRenewalWindow, maxLocalRenewalAge = 3 * time.Second, 25 * time.Second
+	// lockReportPause is the pause before a renewal is repeated that has overtaken this proxy's report of its locks.
+	lockReportPause = 50 * time.Millisecond
+
+	reasonLocksUnknown = "LOCKS_UNKNOWN"
 )
 
 type lockedQueue struct {
@@ -90,11 +95,11 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 			return nil, err
 		}
 	}
-	queues, err := b.Coordinator.LockQueues(ctx, req)
-	if err != nil && isTransient(ctx, err) && r.fromGoClient() && s.groups.mayRenewLocally(b, req, time.Now()) {
+	queues, err := s.lockAtCoordinator(ctx, b, req)
+	if err != nil && isTransient(ctx, err) && s.groups.mayRenewLocally(b, req, time.Now()) {
 		return body.MQSet, nil
 	}
-	if errdefs.ReasonOf(err) == "LOCKS_UNKNOWN" {
+	if errdefs.ReasonOf(err) == reasonLocksUnknown {
 		err = errors.Join(err, errNotLogged)
 	}
 	if err != nil {
@@ -106,6 +111,20 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 		held = append(held, MessageQueue{name, q.GetQueueId(), q.GetTopic()})
 	}
 	return held, nil
+}
+
+// lockAtCoordinator repeats a renewal until a new coordinator has this proxy's report of its locks, which takes more
+// round trips than the renewal. The client would ask again only after its trust in the locks has ended.
+func (s *Server) lockAtCoordinator(
+	ctx context.Context, b *Broker, req *configsyncv1.LockQueuesRequest,
+) ([]*configsyncv1.TopicQueue, error) {
+	for {
+		queues, err := b.Coordinator.LockQueues(ctx, req)
+		isEarly := errdefs.ReasonOf(err) == reasonLocksUnknown && req.GetRenewal() && s.groups.hasQueueLocks(req.GetGroup())
+		if !isEarly || !backoff.Sleep(ctx, lockReportPause) {
+			return queues, err
+		}
+	}
 }
 
 // observeLockRequest reports whether the client has had the locks of a request before, and records an unlock.
@@ -162,7 +181,7 @@ func (gs *groupRegistry) hasQueueLocks(name string) bool {
 }
 
 // mayRenewLocally reports whether the proxy may renew locks while one coordinator hands over to the next. After a
-// failed renewal the Go client would stop its queue for 3 s.
+// failed renewal the Go client would stop its queue for 3 s, and the Java client later for up to 10 s.
 func (gs *groupRegistry) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
