@@ -47,8 +47,14 @@ func bestStandIn(replies []nodeReply) *node {
 	if len(current) == 0 {
 		return nil
 	}
+	linkedEnd := int64(-1)
+	for _, r := range current {
+		if s := r.Status.GetStandIn(); s.GetLinked() {
+			linkedEnd = max(linkedEnd, s.GetReadableOffset())
+		}
+	}
 	return slices.MaxFunc(current, func(a, b nodeReply) int {
-		return compareLogs(a.Status.GetStandIn(), b.Status.GetStandIn())
+		return compareLogs(a.Status.GetStandIn(), b.Status.GetStandIn(), linkedEnd)
 	}).Node
 }
 
@@ -65,9 +71,12 @@ func isOutdated(s, other *configsyncv1.StandIn) bool {
 }
 
 // compareLogs orders stand-ins of one epoch by the length of their logs. Of two equal ones, the lower id is the better.
-func compareLogs(a, b *configsyncv1.StandIn) int {
+//
+// A slave whose log ends at linkedEnd, as the longest log with a link does, counts as linked. It drops its link for
+// each candidacy, and consumers that moved to another slave meanwhile would get messages again.
+func compareLogs(a, b *configsyncv1.StandIn, linkedEnd int64) int {
 	length := func(s *configsyncv1.StandIn) int64 {
-		if s.GetLinked() { // such logs grow, and would overtake each other
+		if s.GetLinked() || s.GetReadableOffset() == linkedEnd { // such logs grow, and would overtake each other
 			return math.MaxInt64
 		}
 		return s.GetReadableOffset()

@@ -15,6 +15,14 @@ func TestTheChoiceOfAStandIn(t *testing.T) {
 	for name, c := range map[string]struct{ better, worse *configsyncv1.StandIn }{
 		"the only one": {&configsyncv1.StandIn{}, nil},
 		"the lower id": {&configsyncv1.StandIn{NodeId: 1}, &configsyncv1.StandIn{NodeId: 2}},
+		"the lower id, which lacks only its link": {
+			&configsyncv1.StandIn{NodeId: 1, ReadableOffset: 8},
+			&configsyncv1.StandIn{NodeId: 2, ReadableOffset: 8, Linked: true},
+		},
+		"the log that has grown by its link": {
+			&configsyncv1.StandIn{NodeId: 2, ReadableOffset: 9, Linked: true},
+			&configsyncv1.StandIn{NodeId: 1, ReadableOffset: 8},
+		},
 		"the later epoch": {
 			&configsyncv1.StandIn{Epoch: 2, CurrentAt: at(0)},
 			&configsyncv1.StandIn{Epoch: 1, ReadableOffset: 9, CurrentAt: at(60)},
