@@ -18,7 +18,7 @@ func (s *stage) readOverThinLink(proxy *world.Machine, want int, readers []func(
 	carried := func() (bytes int) {
 		for _, m := range s.world.Machines {
 			if m != proxy {
-				bytes += int(m.Host.Carried(proxy.Host))
+				bytes += m.Host.Carried(proxy.Host)
 			}
 		}
 		return bytes
