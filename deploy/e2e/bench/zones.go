@@ -80,12 +80,12 @@ func startZoneLink(ctx context.Context, in *scope, target string) *zoneLink {
 func (z *zoneLink) relay(ctx context.Context, caller net.Conn, target string) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	defer caller.Close()
+	defer func() { _ = caller.Close() }()
 	server, err := new(net.Dialer).DialContext(ctx, "tcp", target)
 	if err != nil {
 		return
 	}
-	defer server.Close()
+	defer func() { _ = server.Close() }()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	for from, to := range map[net.Conn]net.Conn{caller: server, server: caller} {
@@ -126,7 +126,7 @@ func (z *zoneLink) deliver(underWay <-chan piece, to net.Conn) error {
 		return err
 	}
 	timer, expirations := os.NewFile(uintptr(fd), "timer"), make([]byte, 8)
-	defer timer.Close()
+	defer func() { _ = timer.Close() }()
 	for p := range underWay {
 		if left := zoneRoundTrip/2 - time.Since(p.readAt); left > 0 {
 			due := unix.ItimerSpec{Value: unix.NsecToTimespec(left.Nanoseconds())}
