@@ -108,7 +108,7 @@
 // an answer. The slave of each system replicates through the same kind of relay in this process, which holds all bytes
 // for 2.5 ms in each direction. The median of its real delay is reported, and a measurement fails if sends are quicker
 // than the round trip. The relay delays neither TCP's acknowledgements nor the nodes' other connections, for which no
-// send waits. So the load shows the waits of replication, but not those of congestion control. Each of RocketMQ's
+// send waits. So the load shows the waits of replication, but leaves out congestion control. Each of RocketMQ's
 // warm-up rounds begins with the load single.
 //
 // # Goals

@@ -50,7 +50,7 @@ const (
 	linkBuffer = 256 << 10
 )
 
-// conditions are what a healthy cluster has to live with. The zero value is those of a near run.
+// conditions are what a healthy cluster has to live with. The zero value stands for a near run.
 type conditions struct {
 	far bool
 	// zone is the round trip within a site. The others are the round trips from a site to all nearer ones. In the layout
