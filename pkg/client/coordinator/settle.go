@@ -23,8 +23,8 @@ import (
 const MaxInvisible = 7 * 24 * time.Hour
 
 const (
-	maxReports = 2048 // in one call
-	maxRounds  = 64   // calls that wait; beyond them reports fail with ErrFull
+	maxReports = 2048            // in one call
+	maxWaiting = 64 * maxReports // Beyond them, reports fail with ErrFull.
 	// postFor is how long reports that no caller waits for are tried.
 	postFor = 2 * time.Minute
 	// rideWait is how long reports of sent messages wait for a call that is made anyway. Most consumers acknowledge sooner.
@@ -41,17 +41,29 @@ type report = configsyncv1.Settlement
 // reports gathers what callers report just after a call of Settle has begun, for the next one.
 type reports struct {
 	mu      sync.Mutex
-	rounds  []*round
-	calls   []*settleCall // These are under way, the oldest first.
-	sending bool          // One goroutine takes the next rounds.
-	ride    *time.Timer   // sends the rounds at last; nil: none waits for a ride
+	waiting []*submission // the oldest first
+	count   int           // of the reports that wait
+	calls   []*round      // These are under way.
+	sending bool          // One goroutine makes the next rounds.
+	ride    *time.Timer   // sends the reports at last; nil: none waits for a ride
+}
+
+// submission is what one caller has reported at once.
+type submission struct {
+	reports  []*report
+	subjects []subject // See parsed.
+	since    time.Time
+	done     chan struct{} // It is closed when the round has its result.
+	round    *round
+	at       int // the index of its first report in the round
 }
 
 // round is one call of Settle.
 type round struct {
-	reports []*report
-	since   time.Time     // of its oldest report
-	done    chan struct{} // closed when the following are set
+	reports     []*report
+	submissions []*submission
+	since       time.Time // of its oldest report
+
 	refused map[int32]string
 	// denied and cancelled are among the refused.
 	denied, cancelled []int32
@@ -106,16 +118,17 @@ func (c *Client) parse(group, topic, handle string) (receipt.Receipt, error) {
 
 // settle sends up to maxReports and returns the result of each.
 func (c *Client) settle(ctx context.Context, all ...*report) []error {
+	var s *submission
 	var r *round
 	var at int
 	var err error
 	if trace.SpanContextFromContext(ctx).IsSampled() {
 		r = &round{reports: all}
 		err = c.send(ctx, r)
-	} else if r, at, err = c.enqueue(all, false); err == nil {
+	} else if s, err = c.enqueue(all, false); err == nil {
 		select {
-		case <-r.done:
-			err = r.err
+		case <-s.done:
+			r, at, err = s.round, s.at, s.round.err
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
@@ -137,36 +150,32 @@ func (c *Client) settle(ctx context.Context, all ...*report) []error {
 // post sends reports and does not wait. Where they are lost, their leases run out.
 func (c *Client) post(all []*report) {
 	if len(all) > 0 {
-		_, _, err := c.enqueue(all, !slices.ContainsFunc(all, func(r *report) bool { return r.GetOutcome() != sent }))
+		_, err := c.enqueue(all, !slices.ContainsFunc(all, func(r *report) bool { return r.GetOutcome() != sent }))
 		c.failed(err)
 	}
 }
 
-// enqueue adds reports to a round, and returns the index of the first. Those that may wait do not start a call yet.
-func (c *Client) enqueue(all []*report, mayWait bool) (r *round, at int, err error) {
+// enqueue submits reports for one of the next rounds. Those that may wait do not start a call yet.
+func (c *Client) enqueue(all []*report, mayWait bool) (*submission, error) {
 	q := &c.reports
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case mayWait && len(q.rounds) <= 1 && c.life.Err() == nil:
+	case mayWait && q.count <= maxReports && c.life.Err() == nil:
 		if q.ride == nil {
 			q.ride = time.AfterFunc(rideWait, c.sendWaiting)
 		}
 	case !c.startSending():
-		return nil, 0, nodes.ErrClosed
+		return nil, nodes.ErrClosed
+	case q.count+len(all) > maxWaiting:
+		return nil, ErrFull.WithMsg("too many acknowledgements wait for the coordinator")
 	}
-	if n := len(q.rounds); n == 0 || len(q.rounds[n-1].reports)+len(all) > maxReports {
-		if n >= maxRounds {
-			return nil, 0, ErrFull.WithMsg("too many acknowledgements wait for the coordinator")
-		}
-		q.rounds = append(q.rounds, &round{since: time.Now(), done: make(chan struct{})})
-	}
-	r = q.rounds[len(q.rounds)-1]
-	r.reports = append(r.reports, all...)
-	return r, len(r.reports) - len(all), nil
+	s := &submission{reports: all, since: time.Now(), done: make(chan struct{})}
+	q.waiting, q.count = append(q.waiting, s), q.count+len(all)
+	return s, nil
 }
 
-// startSending reports whether the rounds will be sent. The caller holds their lock.
+// startSending reports whether the waiting reports will be sent. The caller holds their lock.
 func (c *Client) startSending() bool {
 	q := &c.reports
 	if q.ride != nil {
@@ -184,7 +193,7 @@ func (c *Client) sendWaiting() {
 	c.startSending()
 }
 
-// sendRounds sends the rounds in their order. If a call takes long, another goroutine goes on with the next rounds.
+// sendRounds sends the waiting reports. If a call takes long, another goroutine goes on with the next rounds.
 func (c *Client) sendRounds() {
 	grpcx.GrowStack()
 	runtime.Gosched() // callers that are ready to run add their reports first
@@ -198,15 +207,18 @@ func (c *Client) sendRounds() {
 			defer c.background.Done()
 			c.sendRounds()
 		})
-		for r := next.round; r != nil; r = c.roundToRepeat(r) {
+		for r := next; r != nil; r = c.roundToRepeat(r) {
 			r.err = c.send(c.life, r)
-			close(r.done)
+			for _, s := range r.submissions {
+				close(s.done)
+			}
 		}
-		c.reports.endCall(next)
-		if !successor.Stop() {
+		resumes := c.reports.endCall(next)
+		if successor.Stop() {
+			c.background.Done()
+		} else if !resumes {
 			return
 		}
-		c.background.Done()
 	}
 }
 
@@ -226,7 +238,7 @@ func (c *Client) roundToRepeat(r *round) *round {
 	case !passing || time.Since(r.since) > postFor || !backoff.Sleep(c.life, answerTime):
 		c.failed(r.err)
 	default:
-		return &round{reports: posted, since: r.since, done: make(chan struct{})}
+		return &round{reports: posted, since: r.since}
 	}
 	return nil
 }

@@ -4,11 +4,12 @@ import (
 	"slices"
 	"time"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/receipt"
 )
 
 // This file decides which calls of Settle overlap. Such calls may overtake each other, above all when they are
-// repeated, so a round waits for each call that has a report which must come first.
+// repeated, so a submission waits for each call that has a report which must come first. The others pass it.
 
 const (
 	// maxCalls bounds the calls that are under way.
@@ -18,62 +19,58 @@ const (
 	gatherStep = time.Millisecond
 )
 
-// settleCall is a round that is under way.
-type settleCall struct {
-	round *round
-	ended chan struct{} // It is closed when no report of the round will be repeated any more.
-	// queues is made when a later round needs it. The lock of the reports guards it.
-	queues reportedQueues
-}
-
-// beginCall takes the first round when it may be sent, and says how long the next one should gather. Without rounds it
-// returns nil, and the caller is no longer the sender.
-func (q *reports) beginCall() (*settleCall, time.Duration) {
+// beginCall makes a round of the submissions that may be sent now, and says how long the next one should gather.
+// If there are none it returns nil, and the caller is no longer the sender.
+func (q *reports) beginCall() (*round, time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.sending = len(q.rounds) > 0; !q.sending {
+	if q.sending = len(q.waiting) > 0 && len(q.calls) < maxCalls; !q.sending {
 		return nil, 0
 	}
-	next := &settleCall{round: q.rounds[0], ended: make(chan struct{})}
-	for earlier := q.callToAwait(next); earlier != nil; earlier = q.callToAwait(next) {
-		q.mu.Unlock()
-		<-earlier.ended
-		q.mu.Lock()
-		next.queues = nil // The round may have grown.
+	ahead := reportsAhead{}
+	for _, earlier := range q.calls {
+		ahead.add(earlier.submissions...)
 	}
-	q.rounds, q.calls = slices.Delete(q.rounds, 0, 1), append(q.calls, next)
+	next, isFull := &round{since: q.waiting[0].since}, false
+	q.waiting = slices.DeleteFunc(q.waiting, func(s *submission) (taken bool) {
+		isFull = isFull || len(next.reports) > 0 && len(next.reports)+len(s.reports) > maxReports
+		if isFull {
+			return false
+		}
+		if len(ahead) > 0 && ahead.mustPrecede(s) {
+			ahead.add(s)
+			return false
+		}
+		s.round, s.at = next, len(next.reports)
+		next.reports, next.submissions = append(next.reports, s.reports...), append(next.submissions, s)
+		return true
+	})
+	if q.sending = len(next.submissions) > 0; !q.sending {
+		return nil, 0
+	}
+	q.count -= len(next.reports)
+	q.calls = append(q.calls, next)
 	return next, time.Duration(len(q.calls)) * gatherStep
 }
 
-func (q *reports) endCall(c *settleCall) {
+// endCall notes that no report of a round will be repeated any more. If submissions wait and there is no sender, it
+// reports that the caller is now the sender.
+func (q *reports) endCall(r *round) (resumes bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.calls = slices.DeleteFunc(q.calls, func(other *settleCall) bool { return other == c })
-	close(c.ended)
+	q.calls = slices.DeleteFunc(q.calls, func(other *round) bool { return other == r })
+	resumes = !q.sending && len(q.waiting) > 0
+	q.sending = q.sending || resumes
+	return resumes
 }
 
-// callToAwait returns a call that has to end before the next one begins, or nil. The caller holds the lock.
-func (q *reports) callToAwait(next *settleCall) *settleCall {
-	if len(q.calls) == maxCalls {
-		return q.calls[0]
-	}
-	for _, earlier := range slices.Backward(q.calls) {
-		if next.reportedQueues().mustFollow(earlier.reportedQueues()) {
-			return earlier
-		}
-	}
-	return nil
+// subject says what a report is about.
+type subject struct {
+	queue          groupQueue
+	offset         int64
+	outcome        configsyncv1.Outcome
+	isOrderedBatch bool
 }
-
-func (c *settleCall) reportedQueues() reportedQueues {
-	if c.queues == nil {
-		c.queues = queuesOf(c.round.reports)
-	}
-	return c.queues
-}
-
-// reportedQueues says what the reports of a round are about.
-type reportedQueues map[groupQueue]*queueReports
 
 type groupQueue struct {
 	group, topic string
@@ -81,44 +78,48 @@ type groupQueue struct {
 	id           int32
 }
 
+// parsed reads the handles once, and only if calls overlap. The caller holds the lock of the reports.
+func (s *submission) parsed() []subject {
+	for _, x := range s.reports[len(s.subjects):] {
+		r, _ := receipt.Parse(x.GetHandle()) // This client has made or checked each handle.
+		queue := groupQueue{r.Group, r.Topic, r.Source, r.QueueID}
+		s.subjects = append(s.subjects, subject{queue, r.QueueOffset, x.GetOutcome(), x.GetTerms() != nil})
+	}
+	return s.subjects
+}
+
+// reportsAhead has the reports that are under way or held back.
+type reportsAhead map[groupQueue]*queueReports
+
 type queueReports struct {
 	hasOrderedBatch bool
 	outcomes        map[int64]uint32 // For each queue offset, it has a bit for each reported outcome.
 }
 
-func queuesOf(all []*report) reportedQueues {
-	queues := reportedQueues{}
-	for _, x := range all {
-		r, _ := receipt.Parse(x.GetHandle()) // This client has made or checked each handle.
-		key := groupQueue{r.Group, r.Topic, r.Source, r.QueueID}
-		q := queues[key]
-		if q == nil {
-			q = &queueReports{outcomes: map[int64]uint32{}}
-			queues[key] = q
+func (ahead reportsAhead) add(all ...*submission) {
+	for _, s := range all {
+		for _, x := range s.parsed() {
+			q := ahead[x.queue]
+			if q == nil {
+				q = &queueReports{outcomes: map[int64]uint32{}}
+				ahead[x.queue] = q
+			}
+			q.hasOrderedBatch = q.hasOrderedBatch || x.isOrderedBatch
+			q.outcomes[x.offset] |= 1 << x.outcome
 		}
-		q.hasOrderedBatch = q.hasOrderedBatch || x.GetTerms() != nil
-		q.outcomes[r.QueueOffset] |= 1 << x.GetOutcome()
 	}
-	return queues
 }
 
-// mustFollow reports whether it matters that the earlier reports come first. It does for two reports about one message,
+// mustPrecede reports whether it matters that these reports come first. It does for two reports about one message,
 // except that an acknowledgement also says that its message was sent. It also does for all reports about the queue of
 // an ordered batch, from which a coordinator restores that queue after a crash.
-func (queues reportedQueues) mustFollow(earlier reportedQueues) bool {
-	for key, q := range queues {
-		before := earlier[key]
-		if before == nil {
-			continue
+func (ahead reportsAhead) mustPrecede(s *submission) bool {
+	return slices.ContainsFunc(s.parsed(), func(x subject) bool {
+		q := ahead[x.queue]
+		if q == nil {
+			return false
 		}
-		if q.hasOrderedBatch || before.hasOrderedBatch {
-			return true
-		}
-		for offset, outcomes := range q.outcomes {
-			if first := before.outcomes[offset]; first != 0 && (first != 1<<sent || outcomes != 1<<acknowledged) {
-				return true
-			}
-		}
-	}
-	return false
+		first := q.outcomes[x.offset]
+		return q.hasOrderedBatch || x.isOrderedBatch || first != 0 && (first != 1<<sent || x.outcome != acknowledged)
+	})
 }
