@@ -14,6 +14,8 @@ const EarlyHeader = "tandem-early"
 type OnHeader struct {
 	grpc.EmptyCallOption
 	Arrived func()
+	// Any has Arrived called for a header without EarlyHeader too, and so when the answer begins.
+	Any bool
 }
 
 // watchHeader is the interceptor that carries out OnHeader.
@@ -23,7 +25,7 @@ func watchHeader(
 ) error {
 	for _, o := range opts {
 		if h, ok := o.(OnHeader); ok && h.Arrived != nil {
-			return invokeWatched(ctx, method, req, reply, cc, h.Arrived, opts)
+			return invokeWatched(ctx, method, req, reply, cc, h, opts)
 		}
 	}
 	return invoke(ctx, method, req, reply, cc, opts...)
@@ -31,7 +33,7 @@ func watchHeader(
 
 // invokeWatched makes a unary call as a stream, since only a stream shows its header before the answer.
 func invokeWatched(
-	ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, arrived func(), opts []grpc.CallOption,
+	ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, h OnHeader, opts []grpc.CallOption,
 ) error {
 	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method, opts...)
 	if err == nil {
@@ -40,8 +42,9 @@ func invokeWatched(
 	if err != nil {
 		return err
 	}
-	if header, _ := stream.Header(); header[EarlyHeader] != nil { // RecvMsg returns the error
-		arrived()
+	header, _ := stream.Header() // RecvMsg returns the error
+	if header[EarlyHeader] != nil || h.Any && header != nil {
+		h.Arrived()
 	}
 	return stream.RecvMsg(reply)
 }

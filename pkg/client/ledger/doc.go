@@ -27,8 +27,8 @@
 // that is alone, and one above 16 KiB, without a key, with a sampled trace or gRPC metadata, is a call by itself.
 //
 // A client has at most 8 MiB of appends and batches above 16 KiB under way. Further ones wait for their turn, which
-// counts against their deadline, but not against Options.TryTimeout. Reads have no such bound: raise TryTimeout if the
-// answers to all concurrent reads need longer than that to cross your link.
+// counts against their deadline, but not against Options.TryTimeout. A read's answer only has to begin within
+// TryTimeout, and then has until the deadline to cross the link.
 //
 // # The stream
 //

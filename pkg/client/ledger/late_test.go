@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"google.golang.org/grpc"
+
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
 )
 
@@ -18,7 +20,7 @@ func TestATryWithoutTimeDoesNotHideTheCause(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), lateTry/2)
 	defer cancel()
 	tries := 0
-	err = c.read(ctx, func(ctx context.Context, _ *group.Node) error {
+	err = c.read(ctx, func(ctx context.Context, _ *group.Node, _ grpc.CallOption) error {
 		tries++
 		if tries == 1 {
 			return ErrUnreachable

@@ -6,6 +6,8 @@ import (
 	"io"
 	"time"
 
+	"google.golang.org/grpc"
+
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
@@ -18,8 +20,8 @@ import (
 // Get reads one entry.
 func (c *Client) Get(ctx context.Context, index int64, how Consistency) (*Entry, error) {
 	var entry *Entry
-	err := c.read(ctx, func(ctx context.Context, n *group.Node) error {
-		resp, err := n.Ledger.Get(ctx, &ledgerv1.GetRequest{Index: index, Consistency: how})
+	err := c.read(ctx, func(ctx context.Context, n *group.Node, o grpc.CallOption) error {
+		resp, err := n.Ledger.Get(ctx, &ledgerv1.GetRequest{Index: index, Consistency: how}, o)
 		entry = resp.GetEntry()
 		return err
 	})
@@ -28,8 +30,8 @@ func (c *Client) Get(ctx context.Context, index int64, how Consistency) (*Entry,
 
 // GetRange reads entries from an index on; see the request.
 func (c *Client) GetRange(ctx context.Context, req *ledgerv1.GetRangeRequest) (resp *ledgerv1.GetRangeResponse, err error) {
-	err = c.read(ctx, func(ctx context.Context, n *group.Node) (err error) {
-		resp, err = n.Ledger.GetRange(ctx, req)
+	err = c.read(ctx, func(ctx context.Context, n *group.Node, o grpc.CallOption) (err error) {
+		resp, err = n.Ledger.GetRange(ctx, req, o)
 		return err
 	})
 	return resp, err
@@ -37,8 +39,8 @@ func (c *Client) GetRange(ctx context.Context, req *ledgerv1.GetRangeRequest) (r
 
 // Bounds says which entries can be read.
 func (c *Client) Bounds(ctx context.Context, how Consistency) (b *Bounds, err error) {
-	err = c.read(ctx, func(ctx context.Context, n *group.Node) (err error) {
-		b, err = n.Ledger.GetBounds(ctx, &ledgerv1.GetBoundsRequest{Consistency: how})
+	err = c.read(ctx, func(ctx context.Context, n *group.Node, o grpc.CallOption) (err error) {
+		b, err = n.Ledger.GetBounds(ctx, &ledgerv1.GetBoundsRequest{Consistency: how}, o)
 		return err
 	})
 	return b, err
@@ -48,7 +50,7 @@ func (c *Client) Bounds(ctx context.Context, how Consistency) (b *Bounds, err er
 const lateTry = 50 * time.Millisecond
 
 // read asks the node that answered last, and then the others in turn, until one answers or the deadline passes.
-func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) error) error {
+func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node, grpc.CallOption) error) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	wrongServices := 0            // that answered one after the other
@@ -61,9 +63,8 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 			return err
 		}
 		late := time.Until(deadline) < lateTry
-		one, cancel := context.WithTimeout(ctx, c.o.TryTimeout)
-		err = nodes.Explain(f(one, n), n.Addr)
-		cancel()
+		err = nodes.TryRead(ctx, c.o.TryTimeout, func(ctx context.Context, o grpc.CallOption) error { return f(ctx, n, o) })
+		err = nodes.Explain(err, n.Addr)
 		if late && earlier != nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded {
 			return earlier
 		}

@@ -12,7 +12,29 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/tcplink"
 )
+
+func TestAnAnswerThatHasBegunOutlastsItsTry(t *testing.T) {
+	const entries = 8
+	g := clienttest.StartLedger(t, 1)
+	appender := dial(t, g, ledger.Options{}).Appender(ledger.AppenderOptions{})
+	for range entries {
+		_, err := appender.Append(t.Context(), make([]byte, 64<<10))
+		testkit.Must(t, err)
+	}
+	link, err := tcplink.Listen("127.0.0.1:0", g.Addrs()[0])
+	testkit.Must(t, err)
+	go link.Run()
+	defer link.Close()
+	link.Slow(40 * time.Millisecond) // The entries need at least 640 ms.
+	c := dial(t, g, ledger.Options{TryTimeout: 400 * time.Millisecond, FixedAddresses: true}, link.Addr())
+	resp, err := c.GetRange(t.Context(), &ledgerv1.GetRangeRequest{MaxEntries: entries})
+	if len(resp.GetEntries()) != entries {
+		t.Errorf("%d entries have come: %v", len(resp.GetEntries()), err)
+	}
+}
 
 func TestReads(t *testing.T) {
 	g := clienttest.StartLedger(t, 3)

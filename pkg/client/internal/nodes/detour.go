@@ -6,11 +6,13 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
 const (
-	// slaveTimeout bounds a read from a slave that the master could answer as well.
+	// slaveTimeout is the time in which a slave must begin an answer that the master could give as well.
 	slaveTimeout = 2 * time.Second
 	// avoidFor is how long hints to a slave are ignored after it has failed a read.
 	avoidFor = 30 * time.Second
@@ -104,13 +106,17 @@ func (ds *Detours) FromSlave(ctx context.Context, d Detour, req *storagev1.GetRe
 	if err != nil {
 		return nil
 	}
-	limit := slaveTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2)
+	call := ctx
+	if deadline, ok := ctx.Deadline(); ok { // Half of the time is left for the master.
+		var cancel context.CancelFunc
+		call, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
 	}
-	call, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	resp, err := n.Msg.Get(call, req)
+	var resp *storagev1.GetResponse
+	err = TryRead(call, slaveTimeout, func(ctx context.Context, o grpc.CallOption) (err error) {
+		resp, err = n.Msg.Get(ctx, req, o)
+		return err
+	})
 	if err == nil && at >= resp.GetMinQueueOffset() && resp.GetNextQueueOffset() > at {
 		resp.MaxQueueOffset = max(resp.GetMaxQueueOffset(), d.end) // callers read until they are there
 		return resp
