@@ -198,7 +198,8 @@ func (c *grpcCaller) receive(wait time.Duration) (messages []*v2.Message) {
 
 func (c *grpcCaller) acknowledge(m *v2.Message) {
 	entries := []*v2.AckMessageEntry{{ReceiptHandle: m.GetSystemProperties().GetReceiptHandle()}}
-	resp, err := c.stub.AckMessage(c.callContext(), &v2.AckMessageRequest{Group: c.group, Topic: c.topic, Entries: entries})
+	req := &v2.AckMessageRequest{Group: c.group, Topic: c.topic, Entries: entries}
+	resp, err := c.stub.AckMessage(c.callContext(), req)
 	if resp.GetStatus().GetCode() != v2.Code_OK {
 		c.t.Errorf("the acknowledgement has failed: %v, %v", resp.GetStatus(), err)
 	}

@@ -110,3 +110,18 @@ func TestWhatCrossesAThinLinkReachesGRPCConsumers(t *testing.T) {
 		})
 	}
 }
+
+// The message needs 0.8 s on the link, and is sent so late that the consumer's wait ends meanwhile.
+func TestAReadOverAThinLinkOutlastsTheWaitOfItsReceive(t *testing.T) {
+	onStage(t, "mutual", world.Services, func(s *stage) {
+		const size, wait = 4_000_000, 10 * time.Second
+		proxy := s.world.Proxies[0]
+		s.addTopic("orders", "NORMAL", 1)
+		c := s.grpcCallerAt(proxy, "orders", "readers")
+		producer := s.grpcCallerAt(s.world.Proxies[1], "orders", "senders")
+		c.receive(0)
+		time.Sleep(wait) // No wait is left at any broker group.
+		time.AfterFunc(wait-600*time.Millisecond, func() { producer.sendBatch(1, size, nil) })
+		s.readOverThinLink(proxy, size, []func(time.Time) int{func(time.Time) int { return size * len(c.receive(wait)) }})
+	}, func(o *world.Options) { o.LargeMessages, o.SyncFlush = true, false })
+}

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -17,25 +15,23 @@ import (
 // others lease meanwhile would have to be given back.
 const headStart = 100 * time.Millisecond
 
-const (
-	// pollReadTimeout is the time for reading what a poll has leased. A large message needs it on a thin link.
-	pollReadTimeout = 5 * time.Second
-	// readHeadStart is how long a poll waits for the read of another poll, whose storage may hang.
-	readHeadStart = 2 * time.Second
-)
+// pollReadTimeout is the time for reading what a poll has leased. A large message needs it on a thin link.
+const pollReadTimeout = 5 * time.Second
 
-// pollAll returns the first batch that the broker groups have at once. They lease side by side but read in turn, so
-// that no messages cross a link only to be given back.
+// pollAll returns the first batch that the broker groups have at once. They lease side by side but read in turn.
 func (r *receive) pollAll(ctx context.Context, t *turns, brokers []*route.Broker) (_ Batch, found bool) {
 	ctx, endReads := context.WithCancel(ctx)
 	defer endReads()
-	reading := semaphore.NewWeighted(1)
+	turn := make(readTurn, 1)
 	return t.firstBatch(ctx, brokers, func(ctx context.Context, b *route.Broker) (Batch, error) {
-		poll, hasTurn := *r, false
+		var passTurn func()
+		var began time.Time
+		poll := *r
 		poll.request.BeginRead = func() (context.Context, context.CancelFunc) {
-			wait, cancel := context.WithTimeout(ctx, readHeadStart)
-			defer cancel()
-			hasTurn = hasTurn || reading.Acquire(wait, 1) == nil
+			if passTurn == nil {
+				passTurn = turn.await(ctx)
+			}
+			began = time.Now()
 			limit := pollReadTimeout
 			if deadline, ok := ctx.Deadline(); ok {
 				limit = min(limit, time.Until(deadline)*3/4)
@@ -46,8 +42,11 @@ func (r *receive) pollAll(ctx context.Context, t *turns, brokers []*route.Broker
 		lease, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
 		defer cancel()
 		batch, err := poll.at(lease, b, 0)
-		if hasTurn && err != nil {
-			reading.Release(1)
+		if passTurn != nil && err != nil {
+			passTurn()
+			if avoidIfOvertaken(ctx, b, began) {
+				err = context.DeadlineExceeded // So it earns no longer head start.
+			}
 		}
 		return batch, err
 	})

@@ -101,13 +101,19 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 		return batch, nil
 	}
 	brokers = r.sources(named) // without those that have just failed
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline)-answerTime < time.Until(end) {
-		end = deadline.Add(-answerTime)
-	}
+	end = beforeDeadline(ctx, end)
 	if time.Until(end) <= 0 {
 		return r.at(ctx, brokers[0], 0) // says why there is nothing
 	}
 	return c.waits.atAll(ctx, r, brokers, end)
+}
+
+// beforeDeadline returns the end of a wait, or an earlier time that leaves answerTime of the caller's deadline.
+func beforeDeadline(ctx context.Context, end time.Time) time.Time {
+	if deadline, ok := ctx.Deadline(); ok && deadline.Add(-answerTime).Before(end) {
+		return deadline.Add(-answerTime)
+	}
+	return end
 }
 
 // sources returns the broker groups to receive from, at least one.

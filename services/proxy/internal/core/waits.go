@@ -11,8 +11,8 @@ import (
 )
 
 // waits lets one receive wait at several broker groups. The waits that have not won go on for the consumer's next
-// receive: cancelling one could leave messages that were leased at that moment hidden for 10 s. What a wait gets
-// between two receives is given back.
+// receive: cancelling one could leave messages that were leased at that moment hidden for 10 s. What a wait leases
+// between two receives is given back unread.
 type waits struct {
 	mu   sync.Mutex
 	left map[waitKey][]*wait // those that no receive listens to
@@ -29,7 +29,15 @@ type wait struct {
 	terms Terms
 	// Guarded by waits.mu.
 	cancel context.CancelFunc // nil: it has ended
-	to     chan<- waitResult  // nil: no receive listens
+	to     *listener          // nil: no receive listens
+}
+
+// listener is a receive that waits.
+type listener struct {
+	results chan waitResult
+	turn    readTurn
+	// readContext returns the context of a read, which ends when the receive does.
+	readContext func() (context.Context, context.CancelFunc)
 }
 
 type waitResult struct {
@@ -55,10 +63,14 @@ const rejoinEvery = 500 * time.Millisecond
 // atAll returns the first batch of any of the brokers, or of another group of the topic that returns from an outage
 // meanwhile. A failure counts only when all have failed.
 func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker, end time.Time) (Batch, error) {
-	results, open := make(chan waitResult, len(r.topic.QueueDatas)), map[*route.Broker]*wait{}
-	defer ws.leave(open, results)
+	ctx, endReads := context.WithCancel(ctx)
+	defer endReads()
+	to := &listener{results: make(chan waitResult, len(r.topic.QueueDatas)), turn: make(readTurn, 1)}
+	to.readContext = func() (context.Context, context.CancelFunc) { return context.WithCancel(ctx) }
+	open, isOver := map[*route.Broker]*wait{}, false
+	defer ws.leave(open, to.results)
 	for _, b := range brokers {
-		open[b] = ws.listen(ctx, r, b, end, results)
+		open[b] = ws.listen(ctx, r, b, end, to)
 	}
 	over := time.NewTimer(time.Until(end))
 	defer over.Stop()
@@ -72,22 +84,26 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 		case <-rejoin:
 			for _, s := range r.topic.QueueDatas {
 				if b := s.Broker; open[b] == nil && b.CanServeReceives() && !slices.Contains(refusing, b) {
-					open[b] = ws.listen(ctx, r, b, end, results)
+					open[b] = ws.listen(ctx, r, b, end, to)
 				}
 			}
-		case got := <-results:
+		case got := <-to.results:
 			b := got.wait.key.broker
 			delete(open, b)
 			switch {
 			case errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0: // it was an earlier receive's
-				open[b] = ws.listen(ctx, r, b, end, results)
+				open[b] = ws.listen(ctx, r, b, end, to)
 			case got.err == nil || len(open) == 0:
 				return got.batch, got.err
 			case !Outage(got.err):
 				refusing = append(refusing, b)
 			}
 		case <-over.C:
-			return Batch{}, ErrNoMessage
+			if isOver || len(to.turn) == 0 {
+				return Batch{}, ErrNoMessage
+			}
+			isOver = true // What is being read gets the rest of the caller's time.
+			over.Reset(time.Until(beforeDeadline(ctx, end.Add(pollReadTimeout))))
 		case <-ctx.Done():
 			return Batch{}, ctx.Err()
 		}
@@ -95,7 +111,7 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 }
 
 // listen takes over a wait that was left at b, or begins one.
-func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end time.Time, to chan<- waitResult) *wait {
+func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end time.Time, to *listener) *wait {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	key := r.keyAt(b)
@@ -112,18 +128,43 @@ func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end ti
 	w := &wait{key: key, terms: r.terms, cancel: cancel, to: to}
 	go func() {
 		defer cancel()
-		batch, err := r.at(ctx, b, time.Until(end))
+		waiting := *r
+		waiting.request.BeginRead = func() (context.Context, context.CancelFunc) { return ws.beginRead(ctx, w) }
+		batch, err := waiting.at(ctx, b, time.Until(end))
+		if errors.Is(err, context.Canceled) { // A later receive may have taken over meanwhile.
+			err = ErrNoMessage
+		}
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		ws.drop(w)
 		if w.to != nil {
-			w.to <- waitResult{w, batch, err}
+			w.to.results <- waitResult{w, batch, err}
 		} else if err == nil {
 			batch.Done(0)
 		}
 		w.cancel = nil
 	}()
 	return w
+}
+
+// beginRead returns the context in which a wait reads what it has leased. Without a listener that has ended already.
+func (ws *waits) beginRead(ctx context.Context, w *wait) (context.Context, context.CancelFunc) {
+	ws.mu.Lock()
+	to := w.to
+	ws.mu.Unlock()
+	if to == nil {
+		ended, cancel := context.WithCancel(ctx)
+		cancel()
+		return ended, cancel
+	}
+	read, cancel := to.readContext()
+	passTurn := to.turn.await(read)
+	began := time.Now()
+	return read, func() {
+		avoidIfOvertaken(read, w.key.broker, began)
+		cancel()
+		passTurn()
+	}
 }
 
 // leave ends the listening of a receive, and gives back what has come too late for it.
