@@ -61,12 +61,11 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 		"another connection": {heldLock{"a", "there", now}, &now, false},
 	} {
 		b, gs := new(Broker), newGroupRegistry(nil)
-		b.coordinatorStoppingSince.Store(c.changing)
 		gs.byName["G"] = &group{queueLocks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
 		req := &configsyncv1.LockQueuesRequest{
 			Group: "G", ClientId: "a", Address: "here", Renewal: true, Queues: []*configsyncv1.TopicQueue{{Topic: "T"}},
 		}
-		if gs.mayRenewLocally(b, req, now) != c.want {
+		if gs.mayRenewLocally(b, req, c.changing, now) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}

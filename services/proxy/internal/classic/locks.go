@@ -95,8 +95,10 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 			return nil, err
 		}
 	}
-	queues, err := s.lockAtCoordinator(ctx, b, req)
-	if err != nil && isTransient(ctx, err) && s.groups.mayRenewLocally(b, req, time.Now()) {
+	stoppingSince := b.coordinatorStoppingSince.Load() // The next coordinator's stream clears it, before any report.
+	queues, err := s.lockAtCoordinator(ctx, r, b, req)
+	stoppingSince = cmp.Or(b.coordinatorStoppingSince.Load(), stoppingSince)
+	if err != nil && isTransient(ctx, err) && s.groups.mayRenewLocally(b, req, stoppingSince, time.Now()) {
 		return body.MQSet, nil
 	}
 	if errdefs.ReasonOf(err) == reasonLocksUnknown {
@@ -115,13 +117,14 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 
 // lockAtCoordinator repeats a renewal until a new coordinator has this proxy's report of its locks, which takes more
 // round trips than the renewal. The client would ask again only after its trust in the locks has ended.
+// A repeat must not undo an unlock that the client has sent meanwhile.
 func (s *Server) lockAtCoordinator(
-	ctx context.Context, b *Broker, req *configsyncv1.LockQueuesRequest,
+	ctx context.Context, r *Request, b *Broker, req *configsyncv1.LockQueuesRequest,
 ) ([]*configsyncv1.TopicQueue, error) {
 	for {
 		queues, err := b.Coordinator.LockQueues(ctx, req)
 		isEarly := errdefs.ReasonOf(err) == reasonLocksUnknown && req.GetRenewal() && s.groups.hasQueueLocks(req.GetGroup())
-		if !isEarly || !backoff.Sleep(ctx, lockReportPause) {
+		if !isEarly || !backoff.Sleep(ctx, lockReportPause) || r.conn.unlockCount.Load() != r.lockOrder.unlockCount {
 			return queues, err
 		}
 	}
@@ -182,10 +185,13 @@ func (gs *groupRegistry) hasQueueLocks(name string) bool {
 
 // mayRenewLocally reports whether the proxy may renew locks while one coordinator hands over to the next. After a
 // failed renewal the Go client would stop its queue for 3 s, and the Java client later for up to 10 s.
-func (gs *groupRegistry) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
+// since is when the coordinator has said that it stops, or nil.
+func (gs *groupRegistry) mayRenewLocally(
+	b *Broker, req *configsyncv1.LockQueuesRequest, since *time.Time, now time.Time,
+) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g, since := gs.byName[req.GetGroup()], b.coordinatorStoppingSince.Load()
+	g := gs.byName[req.GetGroup()]
 	if g == nil || since == nil || now.Sub(*since) >= localRenewalWindow || !req.GetRenewal() || req.GetUnlock() {
 		return false
 	}
@@ -212,6 +218,7 @@ type pendingUnlock struct {
 // lockOrder ties a lock or an unlock to the earlier unlocks of its connection.
 type lockOrder struct {
 	earlierUnlocks []*pendingUnlock
+	unlockCount    int64          // the connection's count before this request
 	ownUnlock      *pendingUnlock // is nil for a lock.
 }
 
@@ -220,8 +227,9 @@ func (c *conn) assignLockOrder(r *Request) {
 	for len(c.pendingUnlocks) > 0 && syncx.IsClosed(c.pendingUnlocks[0].ended) {
 		c.pendingUnlocks = c.pendingUnlocks[1:]
 	}
-	r.lockOrder = &lockOrder{earlierUnlocks: c.pendingUnlocks}
+	r.lockOrder = &lockOrder{earlierUnlocks: c.pendingUnlocks, unlockCount: c.unlockCount.Load()}
 	if r.Code == unlockQueues {
+		c.unlockCount.Add(1)
 		u := &pendingUnlock{bodyDecoded: syncx.NewEvent(), ended: make(chan struct{})}
 		r.lockOrder.ownUnlock, c.pendingUnlocks = u, append(c.pendingUnlocks, u)
 	}
