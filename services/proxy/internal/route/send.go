@@ -197,8 +197,11 @@ func (b *Broker) putWithoutWaiting(
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
 	if (batch.Timed || batch.Half) && errors.Is(err, node.ErrEpochEnded) { // Only this group's next master may get it.
 		batch.RecordOutcome(results, err)
-		results, err = b.put(ctx, node.RetryEvenIfUnknown, queue, batch)
-		return results, false, err
+		repeated, failure := b.put(ctx, node.RetryEvenIfUnknown, queue, batch)
+		if failure == nil && client.Stored(repeated[0].GetStatus()) {
+			return repeated, false, nil
+		}
+		return results, false, err // The first copy may have survived, so this is no refusal.
 	}
 	if stored && !batch.Timed && part.Err() == nil { // Only this group can tell whether it has the batch.
 		batch.RecordOutcome(results, err)
