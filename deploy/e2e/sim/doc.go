@@ -102,8 +102,9 @@
 // Unless it has retention or limits catch-ups, a far run ends with two loads beside the other applications:
 //
 //   - `rush`: A classic producer makes 200 asynchronous sends a second to one queue. Meanwhile the proxies' connections
-//     are reset, or the master hands over, crashes or has a false death. Only the last may fail a send (`noticed`). A
-//     message that got SEND_OK or FLUSH_SLAVE_TIMEOUT must be in the queue (`lost`), in its order (`reordered`).
+//     are reset, or the master hands over, crashes or has a false death. Only the last may fail a send, and none that
+//     begins after its end (`noticed`). A message that got SEND_OK or FLUSH_SLAVE_TIMEOUT must be in the queue (`lost`),
+//     once (`stored-twice`) and in its order (`reordered`).
 //   - `backlog`: A classic consumer catches up with up to 512 queues, or with 115 MB. No pull may fail, and each message
 //     may cross the link to the proxy only once. The consumer has the link's time for the bytes, and 1.2 round trips for
 //     each eight pulls (`client-stalls`).

@@ -80,13 +80,16 @@ func (r *run) createLoadTables(ctx context.Context, g *world.Group, name string,
 
 // rush disturbs a master while many sends to one queue are under way.
 func (e *episode) rush(ctx context.Context, g *world.Group) impact {
-	cost, mayFail := impact{at: time.Now()}, false
+	cost, mayFail := impact{at: time.Now()}, 0
 	var sends []judge.RushedSend
 	b, err := e.createLoadTables(ctx, g, rushTopic, 1)
 	if err == nil {
 		sends, err = e.apps.Rush(ctx, rushTopic, rushSends, rushPause, func() {
+			began, isFalseDeath := time.Now(), false
 			time.Sleep(e.between(time.Second, 2*time.Second))
-			cost, mayFail = e.disturbRush(ctx, g)
+			if cost, isFalseDeath = e.disturbRush(ctx, g); isFalseDeath { // The sends up to its end may fail.
+				mayFail = int(time.Since(began)/rushPause) + 1
+			}
 		})
 	}
 	var queue []int
@@ -103,8 +106,8 @@ func (e *episode) rush(ctx context.Context, g *world.Group) impact {
 	return cost
 }
 
-// disturbRush plays an event after which a proxy has to repeat its sends. Only a false death may fail some.
-func (e *episode) disturbRush(ctx context.Context, g *world.Group) (_ impact, mayFail bool) {
+// disturbRush plays an event after which a proxy has to repeat its sends.
+func (e *episode) disturbRush(ctx context.Context, g *world.Group) (_ impact, isFalseDeath bool) {
 	master := e.now.viewOf(g).master
 	var others []*simnet.Host
 	for _, m := range without(e.world.Machines, master) {
@@ -159,7 +162,7 @@ func (e *episode) readBacklog(ctx context.Context, g *world.Group) impact {
 	began, before := time.Now(), e.carriedToProxies(g)
 	got, wrong := e.apps.ReadBacklog(reading, backlog)
 	took, carried := time.Since(began).Round(time.Millisecond), e.carriedToProxies(g)-before
-	most := bytes + int(lightRate*bound.Seconds())
+	most := bytes + int(lightRate*took.Seconds())
 	text := fmt.Sprintf("the consumer of %d queues has got %d of %d messages in %v, for which the links have carried "+
 		"%d bytes; the bounds are %v and %d bytes", queues, got, messages, took, carried, bound.Round(time.Millisecond), most)
 	if e.logFault("run", "%s", text); got < messages || carried > most {

@@ -102,7 +102,11 @@ func (e *episode) playStep(ctx context.Context, s step) bool {
 		begun, pause := e.countEpochs(ctx, g)-epochs[g], e.now.viewOf(g).longestPause
 		e.logFault("run", "%s has begun %d epochs, and has paused for %v", g.Name, begun, pause.Round(time.Millisecond))
 		e.report(judge.CheckElections(g.Name, s.name, begun, cost.elections[g])...)
-		if bound := max(cost.pauses[g], plannedPause) + e.conditions.changeDelay(); pause > bound {
+		bound := max(cost.pauses[g], plannedPause)
+		if cost.pauses[g] > 0 || cost.elections[g] > 0 {
+			bound += e.conditions.changeDelay()
+		}
+		if pause > bound {
 			e.reportf(judge.GroupStalls, "%s has confirmed no put for %v in the step %q, and the bound is %v",
 				g.Name, pause, s.name, bound)
 		}

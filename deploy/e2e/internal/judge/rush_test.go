@@ -10,14 +10,14 @@ func TestOverlappingSends(t *testing.T) {
 	for name, tc := range map[string]struct {
 		sends   []RushedSend
 		queue   []int
-		mayFail bool
+		mayFail int
 		want    []Check
 	}{
-		"duplicates in order":      {[]RushedSend{ok, ok}, []int{0, 1, 0, 1}, false, nil},
-		"an excused failure":       {[]RushedSend{failed, ok}, []int{1, 0}, true, nil},
-		"a failure":                {[]RushedSend{failed, ok}, []int{1}, false, []Check{Noticed}},
-		"an overtaken send":        {[]RushedSend{ok, ok}, []int{1, 0, 1}, true, []Check{Reordered}},
-		"a deposed master's sends": {[]RushedSend{slowSlave, ok}, []int{1}, true, []Check{Lost}},
+		"a duplicate":              {[]RushedSend{ok, ok}, []int{0, 1, 1}, 0, []Check{StoredTwice}},
+		"an excused failure":       {[]RushedSend{failed, ok}, []int{1, 0}, 1, nil},
+		"a later failure":          {[]RushedSend{ok, failed}, []int{0}, 1, []Check{Noticed}},
+		"an overtaken send":        {[]RushedSend{ok, ok}, []int{1, 0}, 0, []Check{Reordered}},
+		"a deposed master's sends": {[]RushedSend{slowSlave, ok}, []int{1}, 2, []Check{Lost}},
 	} {
 		var got []Check
 		for _, f := range CheckRush(tc.sends, tc.queue, tc.mayFail) {
