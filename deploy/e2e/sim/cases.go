@@ -38,7 +38,7 @@ func chooseCases(o Options, stream uint64) operatorCases {
 	}
 	dice := rand.New(rand.NewPCG(o.Seed, ^stream))
 	c := operatorCases{changes: dice.IntN(2) == 0, resends: dice.IntN(2) == 0, recreates: dice.IntN(3) == 0}
-	if o.Layout.Groups > 1 && o.Duration > 0 && o.Seed%3 != 2 {
+	if o.Layout.Groups == 2 && o.Duration > 0 && o.Seed%3 != 2 {
 		c = operatorCases{resends: c.resends && o.Seed%3 == 0, adds: o.Seed%3 == 0, retires: o.Seed%3 == 1}
 	}
 	c.secondLiteGroup = c.retires || dice.IntN(3) == 0

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
@@ -18,7 +19,7 @@ type step struct {
 	play func(*episode, context.Context, *world.Group) impact
 }
 
-const standbyStep = "standby-off"
+const standbyStep, zoneStep = "standby-off", "zone-loss"
 
 func ordinarySteps() []step {
 	type fault func(*episode, *world.Machine) impact
@@ -41,6 +42,7 @@ func ordinarySteps() []step {
 		{"swap", (*episode).swapAddresses},
 		{"applications", (*episode).restartApplications},
 		{standbyStep, (*episode).switchStandbyOff},
+		{zoneStep, (*episode).loseZone},
 	}
 }
 
@@ -49,7 +51,8 @@ func chooseSteps(names []string, layout world.Layout) (chosen []step, _ error) {
 	var known []string
 	for _, s := range ordinarySteps() {
 		known = append(known, s.name)
-		if (len(names) == 0 || slices.Contains(names, s.name)) && (s.name != standbyStep || layout.Standby) {
+		fits := (s.name != standbyStep || layout.Standby) && (s.name != zoneStep || layout.Zones)
+		if fits && (len(names) == 0 || slices.Contains(names, s.name)) {
 			chosen = append(chosen, s)
 		}
 	}
@@ -59,7 +62,7 @@ func chooseSteps(names []string, layout world.Layout) (chosen []step, _ error) {
 		}
 	}
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("the steps %v need the layout standby", names)
+		return nil, fmt.Errorf("%s needs the layout standby, and %s a layout such as 5x3", standbyStep, zoneStep)
 	}
 	return chosen, nil
 }
@@ -162,6 +165,28 @@ func (e *episode) silenceAndReturn(m *world.Machine) impact {
 	}
 	e.harmLinks(m.Name+" has no network", m, hosts, cutBothWays(m))
 	return e.comeBack(cost)
+}
+
+// loseZone takes the power from all machines in the zone of a group's master. They stay away until each client has had
+// to do without them.
+func (e *episode) loseZone(ctx context.Context, g *world.Group) impact {
+	zone := slices.Index(g.Nodes, e.now.viewOf(g).master)
+	machines := e.world.Zone(zone)
+	cost := e.impactOf(fallsSilent, machines...)
+	h := e.begin(fmt.Sprintf("zone %d, with %d masters: loss of power", zone, len(cost.elections)), machines...)
+	var boots []func()
+	for _, m := range machines {
+		boots = append(boots, e.powerOff(m, e.afterPowerLoss()))
+	}
+	h.heal = inTurn(boots...)
+	var puts sync.WaitGroup
+	for _, g := range e.world.Groups {
+		puts.Go(func() { e.demandPut(ctx, g, max(cost.pauses[g], plannedPause)) })
+	}
+	puts.Wait()
+	time.Sleep(longestBound)
+	e.heal(h)
+	return cost
 }
 
 func (e *episode) stopAndReturn(m *world.Machine) impact {

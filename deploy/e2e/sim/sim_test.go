@@ -18,7 +18,7 @@ import (
 
 var (
 	seed       = flag.Uint64("seed", 0, "the seed that TestSeed plays; 0: none")
-	layoutName = flag.String("layout", "3", "3, 5, witness, mutual, sync, async or standby")
+	layoutName = flag.String("layout", "3", "3, 5, witness, mutual, sync, async, standby, or 1x3 to 26x3")
 	formName   = flag.String("form", "broker", "broker or services")
 	distance   = flag.String("distance", string(Mixed), "near, far, or mixed: the seed chooses")
 	duration   = flag.Duration("duration", 10*time.Minute, "the simulated time within which episodes begin")

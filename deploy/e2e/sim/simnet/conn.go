@@ -184,6 +184,9 @@ func (c *conn) Write(b []byte) (n int, _ error) {
 }
 
 func (c *conn) send(data []byte) {
+	if tap := c.host().net.tap; tap != nil && data != nil {
+		tap(c.local, c.remote, data)
+	}
 	if p := c.peer; !p.closed && p.resetAt.IsZero() {
 		p.in = append(p.in, segment{c.host().arrival(p.host()).Add(c.owner.stalled() + c.portDelay()), data})
 		p.arm()

@@ -21,6 +21,17 @@ type Net struct {
 	mu    sync.Mutex
 	hosts []*Host
 	conns []*conn // the ends that are not closed
+	tap   Tap
+}
+
+// Tap is called with the bytes that a connection sends, in their order. It must not change them, wait or call the Net.
+type Tap func(from, to netip.AddrPort, data []byte)
+
+// SetTap replaces the tap, which may be nil.
+func (n *Net) SetTap(t Tap) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tap = t
 }
 
 // Host is a machine with one address.
@@ -57,6 +68,18 @@ func (n *Net) NewHost() *Host {
 	}
 	n.hosts = append(n.hosts, h)
 	return h
+}
+
+// Connections returns how many ends of connections are open at h.
+func (h *Host) Connections() (open int) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	for _, c := range h.net.conns {
+		if c.host() == h {
+			open++
+		}
+	}
+	return open
 }
 
 // change runs f under the lock, and then lets all readers look again.

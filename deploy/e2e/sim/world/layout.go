@@ -17,9 +17,27 @@ type Layout struct {
 	Witness bool
 	// Standby gives the only broker group a standby at a second site.
 	Standby bool
+	// Zones puts each node of a broker group into another zone. In the form Services, each zone has two proxies.
+	Zones bool
 }
 
-// Layouts are all that can be played.
+// maxGroups is the number of letters, by which the broker groups are named.
+const maxGroups = 26
+
+// InZones returns the layout with a number of broker groups of three nodes, in three zones.
+func InZones(groups int) Layout {
+	return Layout{Name: fmt.Sprint(groups, "x3"), Groups: groups, Nodes: 3, Required: 1, Failover: true, Zones: true}
+}
+
+// separateProxies returns the number of machines that have only a proxy, in the form Services.
+func (l Layout) separateProxies() int {
+	if l.Zones {
+		return 2 * l.Nodes
+	}
+	return 2
+}
+
+// Layouts are all that can be played, except for the layouts of InZones.
 func Layouts() []Layout {
 	return []Layout{
 		{Name: "3", Groups: 1, Nodes: 3, Required: 1, Failover: true},
@@ -40,13 +58,18 @@ func FindLayout(name string) (Layout, error) {
 			return l, nil
 		}
 	}
-	return Layout{}, fmt.Errorf("there is no layout %q; choose from %v", name, names)
+	for groups := 1; groups <= maxGroups; groups++ {
+		if l := InZones(groups); l.Name == name {
+			return l, nil
+		}
+	}
+	return Layout{}, fmt.Errorf("there is no layout %q; choose from %v, or from 1x3 to %dx3", name, names, maxGroups)
 }
 
 // Form says how the nodes run.
 type Form string
 
-// Brokers are one process for each node. Services are two, and two further machines have a proxy each.
+// Brokers are one process for each node. Services are two, and further machines have a proxy each.
 const (
 	Brokers  Form = "broker"
 	Services Form = "services"

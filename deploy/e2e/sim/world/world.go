@@ -11,9 +11,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
-// separateProxies is the number of machines that have only a proxy, in the form Services.
-const separateProxies = 2
-
 // Options describe a cluster.
 type Options struct {
 	Layout    Layout
@@ -46,6 +43,8 @@ type Options struct {
 	WitnessSync time.Duration
 	// Spans takes the spans of all processes; nil: they export none.
 	Spans *spantest.Recorder
+	// Tap sees all bytes on the network. It may be nil.
+	Tap simnet.Tap
 	// Log takes each line that a process logs, and a line for each of its starts and ends.
 	Log func(service, line string)
 	// Truncating is called before a storage truncates its log. It may be nil.
@@ -123,7 +122,7 @@ func New(o Options) *World {
 			}
 		}
 	}
-	for len(w.Proxies) < separateProxies {
+	for o.Form == Services && len(w.Proxies) < o.Layout.separateProxies() {
 		m := w.newMachine(fmt.Sprint("p", len(w.Proxies)))
 		m.install("proxy", func() program { return w.proxy(m) })
 		w.Proxies = append(w.Proxies, m)
@@ -152,8 +151,17 @@ func (w *World) placeWitnesses() {
 	}
 }
 
+// Zone returns the machines of a zone, in a layout that has zones. Zone 0 has the first master of each broker group.
+func (w *World) Zone(zone int) (machines []*Machine) {
+	for i := zone; i < len(w.Machines); i += w.Layout.Nodes {
+		machines = append(machines, w.Machines[i])
+	}
+	return machines
+}
+
 // Run runs all services until ctx ends. It then kills them, and waits until their goroutines have ended.
 func (w *World) Run(ctx context.Context) {
+	w.Net.SetTap(w.Tap)
 	if w.Archive {
 		w.running.Go(func() { w.Bucket.run(ctx) })
 	}

@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/network"
+)
+
+var groupCounts = flag.String("groups", "", "the numbers of broker groups that the tests of growth compare, as 1,5,20")
+
+// A cluster is measured for idleSeconds, after the quick polls of its start.
+const warmUp, idleSeconds = 3 * time.Second, 5
+
+// sizes returns the numbers of the flag -groups, or else the given numbers.
+func sizes(t *testing.T, usual ...int) (all []int) {
+	if *groupCounts == "" {
+		return usual
+	}
+	for text := range strings.SplitSeq(*groupCounts, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			t.Fatal("-groups: ", err)
+		}
+		all = append(all, n)
+	}
+	return all
+}
+
+// inZones plays a scene with broker groups of three nodes, without an archive and without traces.
+func inZones(t *testing.T, groups int, form world.Form, scene func(*stage, *meter)) {
+	m := newMeter()
+	onStage(t, world.InZones(groups).Name, form, func(s *stage) { scene(s, m) }, func(o *world.Options) {
+		o.Tap, o.Archive, o.Spans, o.SyncFlush, o.DiskSync = m.see, false, nil, false, 0
+	})
+}
+
+// discover finds the cluster from a proxy's address, as tandemctl does.
+func (s *stage) discover(from *simnet.Host) *admin.Cluster {
+	entry := []string{s.world.Proxies[0].Address(world.ProxyPort)}
+	c, err := admin.Open(s.t.Context(), entry, admin.Options{Network: network.New(from.NewSockets())})
+	s.check(err)
+	return c
+}
+
+// figure is one row of a table, for one number of broker groups.
+type figure struct {
+	name  string
+	value float64
+}
+
+// idleFigures returns the highest values among some machines.
+func idleFigures(kind string, machines []*world.Machine, idle traffic) []figure {
+	var sent, calls, connections int
+	for _, m := range machines {
+		out, in := idle.sent[m.IP()], idle.received[m.IP()]
+		sent, calls = max(sent, out.bytes), max(calls, out.calls+in.calls)
+		connections = max(connections, m.Host.Connections())
+	}
+	return []figure{
+		{kind + ": kB/s sent", float64(sent) / 1000 / idleSeconds},
+		{kind + ": calls/s made or served", float64(calls) / idleSeconds},
+		{kind + ": connections", float64(connections)},
+	}
+}
+
+// measureIdle returns what each machine of an idle cluster costs, and then what a status costs.
+func (s *stage) measureIdle(m *meter) []figure {
+	s.check(s.cluster.Close()) // Its connections would count.
+	time.Sleep(warmUp)
+	idle := m.during(func() { time.Sleep(idleSeconds * time.Second) })
+	s.t.Logf("all traffic of the layout %s in %d s:\n%v", s.Layout.Name, idleSeconds, idle)
+	figures := idleFigures("node", s.world.Machines[:s.Layout.Groups*s.Layout.Nodes], idle)
+	if s.Form == world.Services {
+		figures = append(figures, idleFigures("proxy", s.world.Proxies, idle)...)
+	}
+	operator := s.world.Net.NewHost()
+	used := m.during(func() {
+		s.cluster = s.discover(operator)
+		status := s.cluster.Status(s.t.Context())
+		if !status.Healthy() || len(status.Brokers) != s.Layout.Groups || len(status.Proxies) != len(s.world.Proxies) {
+			s.t.Errorf("the status has %d broker groups and %d proxies, and says: %s",
+				len(status.Brokers), len(status.Proxies), problemsOf(status))
+		}
+		_, err := s.cluster.ConsumerNotices(s.t.Context())
+		s.check(err)
+	})
+	return append(figures, figure{"status: calls", float64(used.sent[operator.Addr].calls)},
+		figure{"status: kB received", float64(used.received[operator.Addr].bytes) / 1000})
+}
+
+// tableOf has a column for each number of broker groups.
+func tableOf(groups []int, columns [][]figure) string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "\n%-40s", "broker groups")
+	for _, n := range groups {
+		fmt.Fprintf(&out, "%9d", n)
+	}
+	for row, f := range columns[0] {
+		fmt.Fprintf(&out, "\n%-40s", f.name)
+		for _, column := range columns {
+			fmt.Fprintf(&out, "%9.0f", column[row].value)
+		}
+	}
+	return out.String()
+}
+
+// checkGrowth compares each column with the one before it. bound gets the numbers of broker groups of both.
+func checkGrowth(t *testing.T, groups []int, columns [][]figure, bound func(before float64, from, to int) float64) {
+	t.Helper()
+	for i := 1; i < len(groups); i++ {
+		for row, f := range columns[i] {
+			if most := bound(columns[i-1][row].value, groups[i-1], groups[i]); f.value > most {
+				t.Errorf("%s: %.1f with %d broker groups, and the bound is %.1f", f.name, f.value, groups[i], most)
+			}
+		}
+	}
+}
+
+// inProportion lets a value grow with the number of other nodes, as a broker's calls to itself are not counted. It adds
+// a tenth for the calls that fall on the edge of a measurement.
+func inProportion(before float64, from, to int) float64 {
+	return 1.1 * before * float64(3*to-1) / float64(3*from-1)
+}
+
+func TestGrowthOfIdleCosts(t *testing.T) {
+	for _, form := range world.Forms() {
+		t.Run(string(form), func(t *testing.T) {
+			groups := sizes(t, 1, 3)
+			columns := make([][]figure, len(groups))
+			for i, n := range groups {
+				inZones(t, n, form, func(s *stage, m *meter) { columns[i] = s.measureIdle(m) })
+			}
+			t.Log(tableOf(groups, columns))
+		})
+	}
+}
