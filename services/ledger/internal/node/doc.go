@@ -14,6 +14,7 @@
 // flusher syncs beside the loop, and the entries that arrive meanwhile share the next flush (group commit). So an
 // append waits for the running flush and for its own. When a flush hangs, the loop waits for it, and the group treats
 // the node as down. With Async the page caches of a majority are enough, and a sync follows every FlushInterval.
+// While flushes take less than quickFlush, the loop makes them itself.
 //
 // The inbox is bounded. Control messages (votes, heartbeats, answers) have a lane of their own, so that bulk cannot silence
 // the node. A message that finds its lane full is dropped and counted: Raft repeats it. A call is refused with ErrBusy.

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// quickFlush is the time below which a flush runs within the loop. Two hand-overs between goroutines would cost more
+// than the loop could do meanwhile.
+const quickFlush = 500 * time.Microsecond
+
 // flusher syncs the log beside the loop, one flush at a time.
 type flusher struct {
 	begin chan struct{} // capacity 1; closed when the loop has ended
@@ -14,12 +18,21 @@ type flusher struct {
 	// Only the loop uses these fields.
 	running bool
 	began   time.Time
+
+	took time.Duration // of the last flush; the loop reads it only while none is running
 }
 
 func (f *flusher) run(log Entries) {
 	for range f.begin {
-		f.ended <- log.Sync()
+		f.ended <- f.sync(log)
 	}
+}
+
+func (f *flusher) sync(log Entries) error {
+	began := time.Now()
+	err := log.Sync()
+	f.took = time.Since(began)
+	return err
 }
 
 // beginFlush begins the flush that a Ready has asked for.
@@ -31,6 +44,8 @@ func (n *Node) beginFlush() error {
 		n.core.Flushed()
 	case len(n.Soft().Record.Members) == 1: // No follower could use the time.
 		return n.endFlush(n.log.Sync())
+	case n.flusher.took > 0 && n.flusher.took < quickFlush:
+		return n.endFlush(n.flusher.sync(n.log))
 	default:
 		n.flusher.running, n.flusher.began = true, time.Now()
 		n.flusher.begin <- struct{}{}

@@ -34,6 +34,9 @@ func TestFsyncsOfAnAppend(t *testing.T) {
 		"eight callers, one node": {1, 8, 25, 2.2},
 	} {
 		bubble(t, load.nodes, nil, func(t *testing.T, c *cluster) {
+			for _, m := range c.all() { // At first, the loop flushes by itself.
+				m.flushDelay.Store(int64(100 * time.Microsecond))
+			}
 			c.settle(c.put("first"))
 			c.slowDisks()
 			leader, fsyncs := c.leader(), make([]float64, load.callers*load.each)
