@@ -1,6 +1,7 @@
 package mastership_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -27,6 +28,8 @@ type cluster struct {
 	// What confirms has seen.
 	confirmed []string
 	masters   []int64
+
+	lossWarnings atomic.Int64 // how often the nodes have logged "master lost"
 }
 
 // proc is what others reach of a running node.
@@ -61,9 +64,15 @@ type node struct {
 	release1     atomic.Bool   // see old
 }
 
-type logWriter struct{ t *testing.T }
+type logWriter struct{ c *cluster }
 
-func (w logWriter) Write(b []byte) (int, error) { w.t.Logf("%s", b); return len(b), nil }
+func (w logWriter) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte(`msg="master lost"`)) {
+		w.c.lossWarnings.Add(1)
+	}
+	w.c.t.Logf("%s", b)
+	return len(b), nil
+}
 
 // newCluster makes a sync master and slaves, n in all, and starts no node.
 func newCluster(t *testing.T, n int) *cluster {
@@ -139,7 +148,7 @@ func (n *node) launch() error {
 	n.o.FS, n.o.BootID = n.fs, strconv.Itoa(n.boot)
 	n.o.Recovery.CleanStop = n.clean
 	n.o.NewEpochID = func() uint64 { return n.c.ids.Add(1) }
-	n.o.Log = slog.New(slog.NewTextHandler(logWriter{n.c.t}, nil)).With("node", n.o.NodeID)
+	n.o.Log = slog.New(slog.NewTextHandler(logWriter{n.c}, nil)).With("node", n.o.NodeID)
 	m, err := mastership.Open(n.o, n.log, n.links, n, n)
 	if err != nil {
 		return err

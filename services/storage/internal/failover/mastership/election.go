@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,7 +68,7 @@ func (m *Manager) tick() {
 	})
 	was := m.knownMaster
 	m.knownMaster = found
-	if found.addr == "" && was.addr != "" && m.lineage.Promised == was.epochKey && !m.State().site.Elsewhere {
+	if found.addr == "" && was.addr != "" && !m.isBeingReplaced(was, peers) && !m.State().site.Elsewhere {
 		r, _ := m.Readiness()
 		m.slog.Warn("master lost", "master", was.addr, "silence", r.MasterSilence, "last_epoch", was.epochKey.Number)
 	}
@@ -84,6 +85,13 @@ func (m *Manager) tick() {
 	case found != was:
 		m.stopTask(errMasterChanged)
 	}
+}
+
+// isBeingReplaced reports whether a successor of the master is under way. In a planned change, the master may step down
+// before this node has promised the next epoch.
+func (m *Manager) isBeingReplaced(master knownMaster, peers []epoch.PeerState) bool {
+	return m.lineage.Promised != master.epochKey || m.promotion != nil || m.election != nil ||
+		slices.ContainsFunc(peers, func(p epoch.PeerState) bool { return p.Promised.Number > master.epochKey.Number })
 }
 
 func (m *Manager) saveAgreedMembers() {

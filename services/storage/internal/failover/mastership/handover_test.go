@@ -61,3 +61,24 @@ func TestASlaveTakesOverWithAPeerThatHasJustReturned(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAnUnplannedChangeWarnsOfALostMaster(t *testing.T) {
+	for name, change := range map[string]func(context.Context, *cluster){
+		"a promotion": func(ctx context.Context, c *cluster) { _, _ = c.nodes[1].m.Promote(ctx, false) },
+		"a demotion":  func(ctx context.Context, c *cluster) { _, _ = c.nodes[0].m.Demote(ctx) },
+		"a crash":     func(_ context.Context, c *cluster) { c.nodes[0].kill() },
+	} {
+		bubble(t, func(t *testing.T) {
+			planned := name != "a crash"
+			c := electing(t, 3, func(c *cluster) {
+				// Both slaves see the master step down before they have promised the next epoch.
+				c.nodes[1].promiseTakes, c.nodes[2].o.ElectionPriority = 900*time.Millisecond, 0
+				c.nodes[1].lostPromise = func(addr string, number int64) bool { return planned && addr == "2" && number > 0 }
+			})
+			change(t.Context(), c)
+			if master, n := c.served(), c.lossWarnings.Load(); master != c.nodes[1] || (n == 0) != planned {
+				t.Errorf("%s: node %d is master after %d warnings", name, master.o.NodeID, n)
+			}
+		})
+	}
+}
