@@ -135,7 +135,13 @@ func (ClassicRoutes) EnumDescriptor() ([]byte, []int) {
 }
 
 type DescribeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A config sync node is to answer with `listed_reports` in place of `proxies`. Version 0.7.0 and older ones ignore it.
+	ByDigest bool `protobuf:"varint,1,opt,name=by_digest,json=byDigest,proto3" json:"by_digest,omitempty"`
+	// The digests of the reports that the caller has from earlier answers.
+	KnownDigests []uint64 `protobuf:"fixed64,2,rep,packed,name=known_digests,json=knownDigests,proto3" json:"known_digests,omitempty"`
+	// With `by_digest`: no listed report has its content.
+	OnlyDigests   bool `protobuf:"varint,3,opt,name=only_digests,json=onlyDigests,proto3" json:"only_digests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -170,13 +176,36 @@ func (*DescribeRequest) Descriptor() ([]byte, []int) {
 	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *DescribeRequest) GetByDigest() bool {
+	if x != nil {
+		return x.ByDigest
+	}
+	return false
+}
+
+func (x *DescribeRequest) GetKnownDigests() []uint64 {
+	if x != nil {
+		return x.KnownDigests
+	}
+	return nil
+}
+
+func (x *DescribeRequest) GetOnlyDigests() bool {
+	if x != nil {
+		return x.OnlyDigests
+	}
+	return false
+}
+
 type DescribeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  NodeKind               `protobuf:"varint,1,opt,name=kind,proto3,enum=tandem.cluster.v1.NodeKind" json:"kind,omitempty"`
 	// Of a storage or a config sync node.
 	Node *Node `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// A proxy lists itself. A config sync node lists those that have called Announce in the last two minutes.
-	Proxies       []*Proxy `protobuf:"bytes,3,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	Proxies []*Proxy `protobuf:"bytes,3,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	// The same reports, for a request with `by_digest`.
+	ListedReports []*ListedReport `protobuf:"bytes,4,rep,name=listed_reports,json=listedReports,proto3" json:"listed_reports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +261,77 @@ func (x *DescribeResponse) GetProxies() []*Proxy {
 	return nil
 }
 
+func (x *DescribeResponse) GetListedReports() []*ListedReport {
+	if x != nil {
+		return x.ListedReports
+	}
+	return nil
+}
+
+// ListedReport is a proxy's report, without its content if the caller has that.
+type ListedReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the content of the report.
+	Digest uint64 `protobuf:"fixed64,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	// Time since the proxy last made or repeated the report.
+	Age *durationpb.Duration `protobuf:"bytes,2,opt,name=age,proto3" json:"age,omitempty"`
+	// The report, without its age. Unset: the request has `only_digests`, or names this digest as known.
+	Proxy         *Proxy `protobuf:"bytes,3,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListedReport) Reset() {
+	*x = ListedReport{}
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListedReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListedReport) ProtoMessage() {}
+
+func (x *ListedReport) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListedReport.ProtoReflect.Descriptor instead.
+func (*ListedReport) Descriptor() ([]byte, []int) {
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ListedReport) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
+func (x *ListedReport) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
+func (x *ListedReport) GetProxy() *Proxy {
+	if x != nil {
+		return x.Proxy
+	}
+	return nil
+}
+
 // Node is a storage or a config sync node. Addresses are those of gRPC, host:port, as its configuration has them.
 type Node struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -258,7 +358,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[2]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -270,7 +370,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[2]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -283,7 +383,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{2}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Node) GetCluster() string {
@@ -395,7 +495,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[3]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -407,7 +507,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[3]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -420,7 +520,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{3}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Proxy) GetHost() string {
@@ -530,14 +630,16 @@ type ClassicAccess struct {
 	// The settings that decide which requests it serves. The text is meant only for comparison.
 	Settings string `protobuf:"bytes,8,opt,name=settings,proto3" json:"settings,omitempty"`
 	// The other proxies, as host/listen, that it has named to its connected clients in routes that may still be in use.
-	NamedProxies  []string `protobuf:"bytes,9,rep,name=named_proxies,json=namedProxies,proto3" json:"named_proxies,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NamedProxies []string `protobuf:"bytes,9,rep,name=named_proxies,json=namedProxies,proto3" json:"named_proxies,omitempty"`
+	// The proxy spreads the broker groups of a client over the proxies, once all of them report this.
+	SpreadsBrokerGroups bool `protobuf:"varint,10,opt,name=spreads_broker_groups,json=spreadsBrokerGroups,proto3" json:"spreads_broker_groups,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *ClassicAccess) Reset() {
 	*x = ClassicAccess{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +651,7 @@ func (x *ClassicAccess) String() string {
 func (*ClassicAccess) ProtoMessage() {}
 
 func (x *ClassicAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,7 +664,7 @@ func (x *ClassicAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassicAccess.ProtoReflect.Descriptor instead.
 func (*ClassicAccess) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ClassicAccess) GetRoutes() ClassicRoutes {
@@ -628,6 +730,13 @@ func (x *ClassicAccess) GetNamedProxies() []string {
 	return nil
 }
 
+func (x *ClassicAccess) GetSpreadsBrokerGroups() bool {
+	if x != nil {
+		return x.SpreadsBrokerGroups
+	}
+	return false
+}
+
 // ClassicPort is a port on which a proxy serves classic clients.
 type ClassicPort struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -641,7 +750,7 @@ type ClassicPort struct {
 
 func (x *ClassicPort) Reset() {
 	*x = ClassicPort{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +762,7 @@ func (x *ClassicPort) String() string {
 func (*ClassicPort) ProtoMessage() {}
 
 func (x *ClassicPort) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +775,7 @@ func (x *ClassicPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassicPort.ProtoReflect.Descriptor instead.
 func (*ClassicPort) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ClassicPort) GetListen() string {
@@ -694,7 +803,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +815,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +828,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Limit) GetProblem() string {
@@ -761,7 +870,7 @@ type Route struct {
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -773,7 +882,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -786,7 +895,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Route) GetName() string {
@@ -860,15 +969,18 @@ func (x *Route) GetBesideMaster() bool {
 }
 
 type AnnounceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Proxy         *Proxy                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset: the proxy repeats an earlier report.
+	Proxy *Proxy `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	// The digest with which the node has answered that earlier report.
+	RepeatedDigest uint64 `protobuf:"fixed64,2,opt,name=repeated_digest,json=repeatedDigest,proto3" json:"repeated_digest,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[8]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +992,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[8]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +1005,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AnnounceRequest) GetProxy() *Proxy {
@@ -903,15 +1015,29 @@ func (x *AnnounceRequest) GetProxy() *Proxy {
 	return nil
 }
 
+func (x *AnnounceRequest) GetRepeatedDigest() uint64 {
+	if x != nil {
+		return x.RepeatedDigest
+	}
+	return 0
+}
+
+// Version 0.7.0 and older ones set no field, and refuse a request without `proxy`.
 type AnnounceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the report that the node has recorded; 0: it lacks the repeated report, and needs it in full.
+	Digest uint64 `protobuf:"fixed64,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The node's heartbeat. It has only master, log_id and started_at.
+	Node *Node `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// Identifies the set of proxies that report to the node now. Nodes with equal values list the same running proxies.
+	ReportersDigest uint64 `protobuf:"fixed64,3,opt,name=reporters_digest,json=reportersDigest,proto3" json:"reporters_digest,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[9]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1049,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[9]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,19 +1062,48 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *AnnounceResponse) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
+func (x *AnnounceResponse) GetNode() *Node {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *AnnounceResponse) GetReportersDigest() uint64 {
+	if x != nil {
+		return x.ReportersDigest
+	}
+	return 0
 }
 
 var File_tandem_cluster_v1_discovery_service_proto protoreflect.FileDescriptor
 
 const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\n" +
-	")tandem/cluster/v1/discovery_service.proto\x12\x11tandem.cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\"\x11\n" +
-	"\x0fDescribeRequest\"\xa4\x01\n" +
+	")tandem/cluster/v1/discovery_service.proto\x12\x11tandem.cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\"v\n" +
+	"\x0fDescribeRequest\x12\x1b\n" +
+	"\tby_digest\x18\x01 \x01(\bR\bbyDigest\x12#\n" +
+	"\rknown_digests\x18\x02 \x03(\x06R\fknownDigests\x12!\n" +
+	"\fonly_digests\x18\x03 \x01(\bR\vonlyDigests\"\xec\x01\n" +
 	"\x10DescribeResponse\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.tandem.cluster.v1.NodeKindR\x04kind\x12+\n" +
 	"\x04node\x18\x02 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\x122\n" +
-	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\"\xce\x02\n" +
+	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\x12F\n" +
+	"\x0elisted_reports\x18\x04 \x03(\v2\x1f.tandem.cluster.v1.ListedReportR\rlistedReports\"\x83\x01\n" +
+	"\fListedReport\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\x06R\x06digest\x12+\n" +
+	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12.\n" +
+	"\x05proxy\x18\x03 \x01(\v2\x18.tandem.cluster.v1.ProxyR\x05proxy\"\xce\x02\n" +
 	"\x04Node\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -979,7 +1134,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	" \x01(\bR\x0fknowsLiteTopics\x12[\n" +
 	"\x15expiring_certificates\x18\x14 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x12:\n" +
 	"\aclassic\x18\x16 \x01(\v2 .tandem.cluster.v1.ClassicAccessR\aclassic\x12+\n" +
-	"\x04node\x18\x15 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\"\xfe\x02\n" +
+	"\x04node\x18\x15 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\"\xb2\x03\n" +
 	"\rClassicAccess\x128\n" +
 	"\x06routes\x18\x01 \x01(\x0e2 .tandem.cluster.v1.ClassicRoutesR\x06routes\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\bR\x05ready\x12\x1a\n" +
@@ -989,7 +1144,9 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x0fhas_certificate\x18\x06 \x01(\bR\x0ehasCertificate\x12>\n" +
 	"\x1brequires_client_certificate\x18\a \x01(\bR\x19requiresClientCertificate\x12\x1a\n" +
 	"\bsettings\x18\b \x01(\tR\bsettings\x12#\n" +
-	"\rnamed_proxies\x18\t \x03(\tR\fnamedProxies\"F\n" +
+	"\rnamed_proxies\x18\t \x03(\tR\fnamedProxies\x122\n" +
+	"\x15spreads_broker_groups\x18\n" +
+	" \x01(\bR\x13spreadsBrokerGroups\"F\n" +
 	"\vClassicPort\x12\x16\n" +
 	"\x06listen\x18\x01 \x01(\tR\x06listen\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1011,10 +1168,14 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\n" +
 	"advertised\x18\x14 \x01(\bR\n" +
 	"advertised\x12#\n" +
-	"\rbeside_master\x18\x15 \x01(\bR\fbesideMaster\"A\n" +
+	"\rbeside_master\x18\x15 \x01(\bR\fbesideMaster\"j\n" +
 	"\x0fAnnounceRequest\x12.\n" +
-	"\x05proxy\x18\x01 \x01(\v2\x18.tandem.cluster.v1.ProxyR\x05proxy\"\x12\n" +
-	"\x10AnnounceResponse*l\n" +
+	"\x05proxy\x18\x01 \x01(\v2\x18.tandem.cluster.v1.ProxyR\x05proxy\x12'\n" +
+	"\x0frepeated_digest\x18\x02 \x01(\x06R\x0erepeatedDigest\"\x82\x01\n" +
+	"\x10AnnounceResponse\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\x06R\x06digest\x12+\n" +
+	"\x04node\x18\x02 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\x12)\n" +
+	"\x10reporters_digest\x18\x03 \x01(\x06R\x0freportersDigest*l\n" +
 	"\bNodeKind\x12\x19\n" +
 	"\x15NODE_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NODE_KIND_STORAGE\x10\x01\x12\x19\n" +
@@ -1043,48 +1204,53 @@ func file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_cluster_v1_discovery_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_cluster_v1_discovery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_tandem_cluster_v1_discovery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_tandem_cluster_v1_discovery_service_proto_goTypes = []any{
 	(NodeKind)(0),                 // 0: tandem.cluster.v1.NodeKind
 	(ClassicRoutes)(0),            // 1: tandem.cluster.v1.ClassicRoutes
 	(*DescribeRequest)(nil),       // 2: tandem.cluster.v1.DescribeRequest
 	(*DescribeResponse)(nil),      // 3: tandem.cluster.v1.DescribeResponse
-	(*Node)(nil),                  // 4: tandem.cluster.v1.Node
-	(*Proxy)(nil),                 // 5: tandem.cluster.v1.Proxy
-	(*ClassicAccess)(nil),         // 6: tandem.cluster.v1.ClassicAccess
-	(*ClassicPort)(nil),           // 7: tandem.cluster.v1.ClassicPort
-	(*Limit)(nil),                 // 8: tandem.cluster.v1.Limit
-	(*Route)(nil),                 // 9: tandem.cluster.v1.Route
-	(*AnnounceRequest)(nil),       // 10: tandem.cluster.v1.AnnounceRequest
-	(*AnnounceResponse)(nil),      // 11: tandem.cluster.v1.AnnounceResponse
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*ListedReport)(nil),          // 4: tandem.cluster.v1.ListedReport
+	(*Node)(nil),                  // 5: tandem.cluster.v1.Node
+	(*Proxy)(nil),                 // 6: tandem.cluster.v1.Proxy
+	(*ClassicAccess)(nil),         // 7: tandem.cluster.v1.ClassicAccess
+	(*ClassicPort)(nil),           // 8: tandem.cluster.v1.ClassicPort
+	(*Limit)(nil),                 // 9: tandem.cluster.v1.Limit
+	(*Route)(nil),                 // 10: tandem.cluster.v1.Route
+	(*AnnounceRequest)(nil),       // 11: tandem.cluster.v1.AnnounceRequest
+	(*AnnounceResponse)(nil),      // 12: tandem.cluster.v1.AnnounceResponse
 	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
-	(*ExpiringCertificate)(nil),   // 14: tandem.cluster.v1.ExpiringCertificate
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*ExpiringCertificate)(nil),   // 15: tandem.cluster.v1.ExpiringCertificate
 }
 var file_tandem_cluster_v1_discovery_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.cluster.v1.DescribeResponse.kind:type_name -> tandem.cluster.v1.NodeKind
-	4,  // 1: tandem.cluster.v1.DescribeResponse.node:type_name -> tandem.cluster.v1.Node
-	5,  // 2: tandem.cluster.v1.DescribeResponse.proxies:type_name -> tandem.cluster.v1.Proxy
-	12, // 3: tandem.cluster.v1.Node.started_at:type_name -> google.protobuf.Timestamp
-	12, // 4: tandem.cluster.v1.Proxy.started_at:type_name -> google.protobuf.Timestamp
-	9,  // 5: tandem.cluster.v1.Proxy.routes:type_name -> tandem.cluster.v1.Route
-	13, // 6: tandem.cluster.v1.Proxy.age:type_name -> google.protobuf.Duration
-	8,  // 7: tandem.cluster.v1.Proxy.limits:type_name -> tandem.cluster.v1.Limit
-	14, // 8: tandem.cluster.v1.Proxy.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	6,  // 9: tandem.cluster.v1.Proxy.classic:type_name -> tandem.cluster.v1.ClassicAccess
-	4,  // 10: tandem.cluster.v1.Proxy.node:type_name -> tandem.cluster.v1.Node
-	1,  // 11: tandem.cluster.v1.ClassicAccess.routes:type_name -> tandem.cluster.v1.ClassicRoutes
-	7,  // 12: tandem.cluster.v1.ClassicAccess.ports:type_name -> tandem.cluster.v1.ClassicPort
-	5,  // 13: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
-	2,  // 14: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
-	10, // 15: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
-	3,  // 16: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
-	11, // 17: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
-	16, // [16:18] is the sub-list for method output_type
-	14, // [14:16] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	5,  // 1: tandem.cluster.v1.DescribeResponse.node:type_name -> tandem.cluster.v1.Node
+	6,  // 2: tandem.cluster.v1.DescribeResponse.proxies:type_name -> tandem.cluster.v1.Proxy
+	4,  // 3: tandem.cluster.v1.DescribeResponse.listed_reports:type_name -> tandem.cluster.v1.ListedReport
+	13, // 4: tandem.cluster.v1.ListedReport.age:type_name -> google.protobuf.Duration
+	6,  // 5: tandem.cluster.v1.ListedReport.proxy:type_name -> tandem.cluster.v1.Proxy
+	14, // 6: tandem.cluster.v1.Node.started_at:type_name -> google.protobuf.Timestamp
+	14, // 7: tandem.cluster.v1.Proxy.started_at:type_name -> google.protobuf.Timestamp
+	10, // 8: tandem.cluster.v1.Proxy.routes:type_name -> tandem.cluster.v1.Route
+	13, // 9: tandem.cluster.v1.Proxy.age:type_name -> google.protobuf.Duration
+	9,  // 10: tandem.cluster.v1.Proxy.limits:type_name -> tandem.cluster.v1.Limit
+	15, // 11: tandem.cluster.v1.Proxy.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	7,  // 12: tandem.cluster.v1.Proxy.classic:type_name -> tandem.cluster.v1.ClassicAccess
+	5,  // 13: tandem.cluster.v1.Proxy.node:type_name -> tandem.cluster.v1.Node
+	1,  // 14: tandem.cluster.v1.ClassicAccess.routes:type_name -> tandem.cluster.v1.ClassicRoutes
+	8,  // 15: tandem.cluster.v1.ClassicAccess.ports:type_name -> tandem.cluster.v1.ClassicPort
+	6,  // 16: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
+	5,  // 17: tandem.cluster.v1.AnnounceResponse.node:type_name -> tandem.cluster.v1.Node
+	2,  // 18: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
+	11, // 19: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
+	3,  // 20: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
+	12, // 21: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
+	20, // [20:22] is the sub-list for method output_type
+	18, // [18:20] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_cluster_v1_discovery_service_proto_init() }
@@ -1099,7 +1265,7 @@ func file_tandem_cluster_v1_discovery_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_cluster_v1_discovery_service_proto_rawDesc), len(file_tandem_cluster_v1_discovery_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -144,7 +144,9 @@ func (ImportMode) EnumDescriptor() ([]byte, []int) {
 type StatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also report starts_sum and progress_version, for which the node reads all offsets.
-	WithProgress  bool `protobuf:"varint,1,opt,name=with_progress,json=withProgress,proto3" json:"with_progress,omitempty"`
+	WithProgress bool `protobuf:"varint,1,opt,name=with_progress,json=withProgress,proto3" json:"with_progress,omitempty"`
+	// The caller only looks for the leader. The node may leave out kinds, mixed_groups, rights and expiring_certificates.
+	OnlyRole      bool `protobuf:"varint,2,opt,name=only_role,json=onlyRole,proto3" json:"only_role,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -182,6 +184,13 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 func (x *StatusRequest) GetWithProgress() bool {
 	if x != nil {
 		return x.WithProgress
+	}
+	return false
+}
+
+func (x *StatusRequest) GetOnlyRole() bool {
+	if x != nil {
+		return x.OnlyRole
 	}
 	return false
 }
@@ -1294,9 +1303,10 @@ var File_tandem_configsync_v1_config_admin_service_proto protoreflect.FileDescri
 
 const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"4\n" +
+	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"Q\n" +
 	"\rStatusRequest\x12#\n" +
-	"\rwith_progress\x18\x01 \x01(\bR\fwithProgress\"\xa3\x05\n" +
+	"\rwith_progress\x18\x01 \x01(\bR\fwithProgress\x12\x1b\n" +
+	"\tonly_role\x18\x02 \x01(\bR\bonlyRole\"\xa3\x05\n" +
 	"\n" +
 	"KindStatus\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x125\n" +

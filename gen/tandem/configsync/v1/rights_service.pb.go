@@ -1980,10 +1980,13 @@ func (x *RightsOffer) GetOthers() []string {
 }
 
 type FollowRightsRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Caller *ProcessRights         `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset: the report is the same as the last one. That needs `takes_repeats` in an earlier response.
+	Caller *ProcessRights `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
 	// Of a config sync node: the highest epoch that it knew of after it had saved its version.
-	KnownEpoch    int64 `protobuf:"varint,2,opt,name=known_epoch,json=knownEpoch,proto3" json:"known_epoch,omitempty"`
+	KnownEpoch int64 `protobuf:"varint,2,opt,name=known_epoch,json=knownEpoch,proto3" json:"known_epoch,omitempty"`
+	// The caller understands a response without an offer.
+	TakesRepeats  bool `protobuf:"varint,3,opt,name=takes_repeats,json=takesRepeats,proto3" json:"takes_repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2032,9 +2035,19 @@ func (x *FollowRightsRequest) GetKnownEpoch() int64 {
 	return 0
 }
 
+func (x *FollowRightsRequest) GetTakesRepeats() bool {
+	if x != nil {
+		return x.TakesRepeats
+	}
+	return false
+}
+
 type FollowRightsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Offer         *RightsOffer           `protobuf:"bytes,1,opt,name=offer,proto3" json:"offer,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset: the offer is the same as the last one, which had no document.
+	Offer *RightsOffer `protobuf:"bytes,1,opt,name=offer,proto3" json:"offer,omitempty"`
+	// The node understands a request without a caller.
+	TakesRepeats  bool `protobuf:"varint,2,opt,name=takes_repeats,json=takesRepeats,proto3" json:"takes_repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2074,6 +2087,13 @@ func (x *FollowRightsResponse) GetOffer() *RightsOffer {
 		return x.Offer
 	}
 	return nil
+}
+
+func (x *FollowRightsResponse) GetTakesRepeats() bool {
+	if x != nil {
+		return x.TakesRepeats
+	}
+	return false
 }
 
 type FetchRightsRequest struct {
@@ -2338,13 +2358,15 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"\x05leads\x18\x04 \x01(\bR\x05leads\x12\x1f\n" +
 	"\vknown_epoch\x18\x05 \x01(\x03R\n" +
 	"knownEpoch\x12\x16\n" +
-	"\x06others\x18\x06 \x03(\tR\x06others\"s\n" +
+	"\x06others\x18\x06 \x03(\tR\x06others\"\x98\x01\n" +
 	"\x13FollowRightsRequest\x12;\n" +
 	"\x06caller\x18\x01 \x01(\v2#.tandem.configsync.v1.ProcessRightsR\x06caller\x12\x1f\n" +
 	"\vknown_epoch\x18\x02 \x01(\x03R\n" +
-	"knownEpoch\"O\n" +
+	"knownEpoch\x12#\n" +
+	"\rtakes_repeats\x18\x03 \x01(\bR\ftakesRepeats\"t\n" +
 	"\x14FollowRightsResponse\x127\n" +
-	"\x05offer\x18\x01 \x01(\v2!.tandem.configsync.v1.RightsOfferR\x05offer\"\x8d\x01\n" +
+	"\x05offer\x18\x01 \x01(\v2!.tandem.configsync.v1.RightsOfferR\x05offer\x12#\n" +
+	"\rtakes_repeats\x18\x02 \x01(\bR\ftakesRepeats\"\x8d\x01\n" +
 	"\x12FetchRightsRequest\x12;\n" +
 	"\x06caller\x18\x01 \x01(\v2#.tandem.configsync.v1.ProcessRightsR\x06caller\x12#\n" +
 	"\rleading_epoch\x18\x02 \x01(\x03R\fleadingEpoch\x12\x15\n" +

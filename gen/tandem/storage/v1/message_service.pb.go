@@ -1950,7 +1950,9 @@ type ListQueuesRequest struct {
 	// In place of a topic: only the queues of this topic's lite topics.
 	LiteParent string `protobuf:"bytes,6,opt,name=lite_parent,json=liteParent,proto3" json:"lite_parent,omitempty"`
 	// With lite_parent: only queues whose last message was stored before this time, milliseconds since 1970; 0: all.
-	StoredBefore  int64 `protobuf:"varint,7,opt,name=stored_before,json=storedBefore,proto3" json:"stored_before,omitempty"`
+	StoredBefore int64 `protobuf:"varint,7,opt,name=stored_before,json=storedBefore,proto3" json:"stored_before,omitempty"`
+	// With a topic: only this queue. Version 0.7.0 and older ones list all queues of the topic.
+	QueueId       *int32 `protobuf:"varint,8,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2030,6 +2032,13 @@ func (x *ListQueuesRequest) GetLiteParent() string {
 func (x *ListQueuesRequest) GetStoredBefore() int64 {
 	if x != nil {
 		return x.StoredBefore
+	}
+	return 0
+}
+
+func (x *ListQueuesRequest) GetQueueId() int32 {
+	if x != nil && x.QueueId != nil {
+		return *x.QueueId
 	}
 	return 0
 }
@@ -3010,7 +3019,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x05R\x04size\"Q\n" +
 	"\x13GetByOffsetResponse\x12:\n" +
-	"\amessage\x18\x01 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\"\xeb\x01\n" +
+	"\amessage\x18\x01 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\"\x98\x02\n" +
 	"\x11ListQueuesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -3020,7 +3029,9 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\twith_lite\x18\x05 \x01(\bR\bwithLite\x12\x1f\n" +
 	"\vlite_parent\x18\x06 \x01(\tR\n" +
 	"liteParent\x12#\n" +
-	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\"\xd9\x02\n" +
+	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\x12\x1e\n" +
+	"\bqueue_id\x18\b \x01(\x05H\x00R\aqueueId\x88\x01\x01B\v\n" +
+	"\t_queue_id\"\xd9\x02\n" +
 	"\x05Queue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12(\n" +
@@ -3265,6 +3276,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 	file_tandem_storage_v1_message_service_proto_msgTypes[6].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[11].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -349,6 +349,8 @@ type PromiseRequest struct {
 	Identify bool `protobuf:"varint,82,opt,name=identify,proto3" json:"identify,omitempty"`
 	// The peer answers only when it has saved `tables_note`. Version 0.5.0 ignores this, and saves within half a second.
 	SaveNote bool `protobuf:"varint,21,opt,name=save_note,json=saveNote,proto3" json:"save_note,omitempty"`
+	// The `epochs_digest` of the peer's last answer; 0: none.
+	KnownEpochsDigest uint64 `protobuf:"fixed64,22,opt,name=known_epochs_digest,json=knownEpochsDigest,proto3" json:"known_epochs_digest,omitempty"`
 	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
 	Automatic bool `protobuf:"varint,6,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	// Newest epoch that the caller has in its log or has promised.
@@ -491,6 +493,13 @@ func (x *PromiseRequest) GetSaveNote() bool {
 		return x.SaveNote
 	}
 	return false
+}
+
+func (x *PromiseRequest) GetKnownEpochsDigest() uint64 {
+	if x != nil {
+		return x.KnownEpochsDigest
+	}
+	return 0
 }
 
 func (x *PromiseRequest) GetAutomatic() bool {
@@ -675,8 +684,10 @@ type PromiseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Node id of the answering peer.
 	NodeId int64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// The peer's epoch list, oldest first.
+	// The peer's epoch list, oldest first. It is left out if its digest is the request's `known_epochs_digest`.
 	Epochs []*Epoch `protobuf:"bytes,2,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	// Identifies that list; 0: the peer's version does not say.
+	EpochsDigest uint64 `protobuf:"fixed64,22,opt,name=epochs_digest,json=epochsDigest,proto3" json:"epochs_digest,omitempty"`
 	// Highest promise the peer holds on disk after this call.
 	PromisedEpoch int64  `protobuf:"varint,3,opt,name=promised_epoch,json=promisedEpoch,proto3" json:"promised_epoch,omitempty"`
 	PromisedId    uint64 `protobuf:"fixed64,4,opt,name=promised_id,json=promisedId,proto3" json:"promised_id,omitempty"`
@@ -770,6 +781,13 @@ func (x *PromiseResponse) GetEpochs() []*Epoch {
 		return x.Epochs
 	}
 	return nil
+}
+
+func (x *PromiseResponse) GetEpochsDigest() uint64 {
+	if x != nil {
+		return x.EpochsDigest
+	}
+	return 0
 }
 
 func (x *PromiseResponse) GetPromisedEpoch() int64 {
@@ -2035,7 +2053,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\xba\x05\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\xea\x05\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2054,7 +2072,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"process_id\x18P \x01(\x06R\tprocessId\x12\x18\n" +
 	"\aaddress\x18Q \x01(\tR\aaddress\x12\x1a\n" +
 	"\bidentify\x18R \x01(\bR\bidentify\x12\x1b\n" +
-	"\tsave_note\x18\x15 \x01(\bR\bsaveNote\x12\x1c\n" +
+	"\tsave_note\x18\x15 \x01(\bR\bsaveNote\x12.\n" +
+	"\x13known_epochs_digest\x18\x16 \x01(\x06R\x11knownEpochsDigest\x12\x1c\n" +
 	"\tautomatic\x18\x06 \x01(\bR\tautomatic\x12\x1f\n" +
 	"\vknown_epoch\x18\a \x01(\x03R\n" +
 	"knownEpoch\x12\x1d\n" +
@@ -2072,10 +2091,11 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\x05R\x04most\x12\x18\n" +
-	"\awitness\x18\x03 \x01(\x06R\awitness\"\xb9\a\n" +
+	"\awitness\x18\x03 \x01(\x06R\awitness\"\xde\a\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
-	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
+	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12#\n" +
+	"\repochs_digest\x18\x16 \x01(\x06R\fepochsDigest\x12%\n" +
 	"\x0epromised_epoch\x18\x03 \x01(\x03R\rpromisedEpoch\x12\x1f\n" +
 	"\vpromised_id\x18\x04 \x01(\x06R\n" +
 	"promisedId\x12\x1d\n" +

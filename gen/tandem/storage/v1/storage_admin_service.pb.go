@@ -153,9 +153,12 @@ func (LinkState) EnumDescriptor() ([]byte, []int) {
 type StatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The response is to have the node's clock.
-	WithClock     bool `protobuf:"varint,1,opt,name=with_clock,json=withClock,proto3" json:"with_clock,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WithClock bool `protobuf:"varint,1,opt,name=with_clock,json=withClock,proto3" json:"with_clock,omitempty"`
+	// The `epochs_digest` of an earlier status, or 0 at first. The response has no `epochs` if their digest is still this
+	// one. Unset: the response has all epochs, and no digest.
+	KnownEpochsDigest *uint64 `protobuf:"fixed64,2,opt,name=known_epochs_digest,json=knownEpochsDigest,proto3,oneof" json:"known_epochs_digest,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *StatusRequest) Reset() {
@@ -193,6 +196,13 @@ func (x *StatusRequest) GetWithClock() bool {
 		return x.WithClock
 	}
 	return false
+}
+
+func (x *StatusRequest) GetKnownEpochsDigest() uint64 {
+	if x != nil && x.KnownEpochsDigest != nil {
+		return *x.KnownEpochsDigest
+	}
+	return 0
 }
 
 type Watermarks struct {
@@ -801,11 +811,13 @@ type StatusResponse struct {
 	NodeId     int64                  `protobuf:"varint,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Role       Role                   `protobuf:"varint,4,opt,name=role,proto3,enum=tandem.storage.v1.Role" json:"role,omitempty"`
 	// Whether puts are accepted; when not, reason and remedy say why.
-	Open          bool           `protobuf:"varint,5,opt,name=open,proto3" json:"open,omitempty"`
-	Reason        string         `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	Remedy        string         `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	Watermarks    *Watermarks    `protobuf:"bytes,8,opt,name=watermarks,proto3" json:"watermarks,omitempty"`
-	Epochs        []*Epoch       `protobuf:"bytes,9,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	Open       bool        `protobuf:"varint,5,opt,name=open,proto3" json:"open,omitempty"`
+	Reason     string      `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	Remedy     string      `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Watermarks *Watermarks `protobuf:"bytes,8,opt,name=watermarks,proto3" json:"watermarks,omitempty"`
+	Epochs     []*Epoch    `protobuf:"bytes,9,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	// Identifies the list of epochs; 0: the request had no `known_epochs_digest`, or the node is of version 0.7.0 or older.
+	EpochsDigest  uint64         `protobuf:"fixed64,92,opt,name=epochs_digest,json=epochsDigest,proto3" json:"epochs_digest,omitempty"`
 	PromisedEpoch int64          `protobuf:"varint,10,opt,name=promised_epoch,json=promisedEpoch,proto3" json:"promised_epoch,omitempty"`
 	Whole         bool           `protobuf:"varint,11,opt,name=whole,proto3" json:"whole,omitempty"`
 	Slaves        []*SlaveStatus `protobuf:"bytes,12,rep,name=slaves,proto3" json:"slaves,omitempty"`
@@ -982,6 +994,13 @@ func (x *StatusResponse) GetEpochs() []*Epoch {
 		return x.Epochs
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetEpochsDigest() uint64 {
+	if x != nil {
+		return x.EpochsDigest
+	}
+	return 0
 }
 
 func (x *StatusResponse) GetPromisedEpoch() int64 {
@@ -1915,8 +1934,12 @@ type WatchStatusRequest struct {
 	Interval *durationpb.Duration `protobuf:"bytes,1,opt,name=interval,proto3" json:"interval,omitempty"`
 	// Set by the config sync node that takes its role from this storage: its own gRPC address, host:port.
 	ConfigSyncAddress string `protobuf:"bytes,2,opt,name=config_sync_address,json=configSyncAddress,proto3" json:"config_sync_address,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// As in StatusRequest. After the first answer, the digest of the previous answer counts.
+	KnownEpochsDigest *uint64 `protobuf:"fixed64,3,opt,name=known_epochs_digest,json=knownEpochsDigest,proto3,oneof" json:"known_epochs_digest,omitempty"`
+	// An answer may leave out the fields that have not changed; see `unchanged_fields`.
+	OnlyChanges   bool `protobuf:"varint,4,opt,name=only_changes,json=onlyChanges,proto3" json:"only_changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchStatusRequest) Reset() {
@@ -1963,11 +1986,27 @@ func (x *WatchStatusRequest) GetConfigSyncAddress() string {
 	return ""
 }
 
+func (x *WatchStatusRequest) GetKnownEpochsDigest() uint64 {
+	if x != nil && x.KnownEpochsDigest != nil {
+		return *x.KnownEpochsDigest
+	}
+	return 0
+}
+
+func (x *WatchStatusRequest) GetOnlyChanges() bool {
+	if x != nil {
+		return x.OnlyChanges
+	}
+	return false
+}
+
 type WatchStatusResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Status        *StatusResponse        `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Status *StatusResponse        `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	// The numbers of the fields that `status` leaves out because they have the same values as in the previous status.
+	UnchangedFields []int32 `protobuf:"varint,2,rep,packed,name=unchanged_fields,json=unchangedFields,proto3" json:"unchanged_fields,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *WatchStatusResponse) Reset() {
@@ -2003,6 +2042,13 @@ func (*WatchStatusResponse) Descriptor() ([]byte, []int) {
 func (x *WatchStatusResponse) GetStatus() *StatusResponse {
 	if x != nil {
 		return x.Status
+	}
+	return nil
+}
+
+func (x *WatchStatusResponse) GetUnchangedFields() []int32 {
+	if x != nil {
+		return x.UnchangedFields
 	}
 	return nil
 }
@@ -3170,10 +3216,12 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\".\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\"{\n" +
 	"\rStatusRequest\x12\x1d\n" +
 	"\n" +
-	"with_clock\x18\x01 \x01(\bR\twithClock\"\xf6\x01\n" +
+	"with_clock\x18\x01 \x01(\bR\twithClock\x123\n" +
+	"\x13known_epochs_digest\x18\x02 \x01(\x06H\x00R\x11knownEpochsDigest\x88\x01\x01B\x16\n" +
+	"\x14_known_epochs_digest\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
 	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\x12%\n" +
@@ -3231,7 +3279,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xd3\x14\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xf8\x14\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -3244,7 +3292,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"watermarks\x18\b \x01(\v2\x1d.tandem.storage.v1.WatermarksR\n" +
 	"watermarks\x120\n" +
-	"\x06epochs\x18\t \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
+	"\x06epochs\x18\t \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12#\n" +
+	"\repochs_digest\x18\\ \x01(\x06R\fepochsDigest\x12%\n" +
 	"\x0epromised_epoch\x18\n" +
 	" \x01(\x03R\rpromisedEpoch\x12\x14\n" +
 	"\x05whole\x18\v \x01(\bR\x05whole\x126\n" +
@@ -3351,12 +3400,16 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x16\n" +
-	"\x06remedy\x18\a \x01(\tR\x06remedy\"{\n" +
+	"\x06remedy\x18\a \x01(\tR\x06remedy\"\xeb\x01\n" +
 	"\x12WatchStatusRequest\x125\n" +
 	"\binterval\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\binterval\x12.\n" +
-	"\x13config_sync_address\x18\x02 \x01(\tR\x11configSyncAddress\"P\n" +
+	"\x13config_sync_address\x18\x02 \x01(\tR\x11configSyncAddress\x123\n" +
+	"\x13known_epochs_digest\x18\x03 \x01(\x06H\x00R\x11knownEpochsDigest\x88\x01\x01\x12!\n" +
+	"\fonly_changes\x18\x04 \x01(\bR\vonlyChangesB\x16\n" +
+	"\x14_known_epochs_digest\"{\n" +
 	"\x13WatchStatusResponse\x129\n" +
-	"\x06status\x18\x01 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06status\"L\n" +
+	"\x06status\x18\x01 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06status\x12)\n" +
+	"\x10unchanged_fields\x18\x02 \x03(\x05R\x0funchangedFields\"L\n" +
 	"\fRangeRequest\x12\x1f\n" +
 	"\vfrom_offset\x18\x01 \x01(\x03R\n" +
 	"fromOffset\x12\x1b\n" +
@@ -3642,6 +3695,8 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 	file_tandem_storage_v1_retention_proto_init()
 	file_tandem_storage_v1_site_proto_init()
 	file_tandem_storage_v1_tables_note_proto_init()
+	file_tandem_storage_v1_storage_admin_service_proto_msgTypes[0].OneofWrappers = []any{}
+	file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
