@@ -7,10 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/statusdelta"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -25,6 +28,21 @@ func (c *Config) checkSlaveRead() error {
 // files, and builds its queues, by itself.
 type slaveLogs struct {
 	known atomic.Pointer[[]store.SlaveLog]
+
+	mu     sync.Mutex
+	admins map[string]storagev1.StorageAdminServiceClient // by address; each remembers its slave's epochs
+}
+
+func (l *slaveLogs) adminOf(addr string, conn *grpc.ClientConn) storagev1.StorageAdminServiceClient {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.admins == nil {
+		l.admins = map[string]storagev1.StorageAdminServiceClient{}
+	}
+	if l.admins[addr] == nil {
+		l.admins[addr] = statusdelta.NewClient(conn)
+	}
+	return l.admins[addr]
 }
 
 func (l *slaveLogs) list() []store.SlaveLog {
@@ -68,7 +86,7 @@ func (a *app) slaveLog(ctx context.Context, addr string, epochID uint64) store.S
 	}
 	ctx, cancel := context.WithTimeout(ctx, slavePoll)
 	defer cancel()
-	st, err := storagev1.NewStorageAdminServiceClient(conn).Status(ctx, &storagev1.StatusRequest{})
+	st, err := a.slaveLogs.adminOf(addr, conn).Status(ctx, &storagev1.StatusRequest{})
 	link, m := st.GetUpstream().GetState(), st.GetWatermarks()
 	follows := link == storagev1.LinkState_LINK_STATE_IN_SYNC || link == storagev1.LinkState_LINK_STATE_CATCHING_UP
 	current := slices.ContainsFunc(st.GetEpochs(), func(e *storagev1.Epoch) bool { return e.GetId() == epochID })

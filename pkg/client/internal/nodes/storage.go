@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/statusdelta"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -53,6 +54,8 @@ type Node struct {
 	watch  *watch                         // carries the calls of Msg and Delivery
 	direct storagev1.MessageServiceClient // passes no gate
 	epoch  atomic.Int64                   // from the node's last status; 0: not known
+
+	watchedAdmin storagev1.StorageAdminServiceClient // is Admin behind watch
 }
 
 // LeftBehind reports whether the node was just found silent or cut off from a group that has another master.
@@ -79,9 +82,9 @@ func NewStorages(addresses []string, dialer *grpcx.Dialer, via *network.Network,
 				check: func(broken bool) (bool, time.Duration) { return s.leftBehind(addr, broken) },
 			}
 			return &Node{
-				Addr: addr, Msg: storagev1.NewMessageServiceClient(w), Admin: storagev1.NewStorageAdminServiceClient(conn),
+				Addr: addr, Msg: storagev1.NewMessageServiceClient(w), Admin: statusdelta.NewClient(conn),
 				Delivery: storagev1.NewDeliveryServiceClient(w), watch: w,
-				direct: storagev1.NewMessageServiceClient(conn),
+				direct: storagev1.NewMessageServiceClient(conn), watchedAdmin: statusdelta.NewClient(w),
 			}
 		},
 		Elects: expectsNewMaster,
@@ -243,7 +246,7 @@ func (s Storages) WritableMaster(ctx context.Context) (*Node, error) {
 	}
 	ask, cancel := context.WithTimeout(tracing.Untraced(ctx), surveyTimeout)
 	defer cancel()
-	st, err := storagev1.NewStorageAdminServiceClient(n.watch).Status(ask, &storagev1.StatusRequest{})
+	st, err := n.watchedAdmin.Status(ask, &storagev1.StatusRequest{})
 	if err == nil && isWritableMaster(st) {
 		return n, nil
 	}

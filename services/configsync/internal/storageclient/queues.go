@@ -12,6 +12,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/statusdelta"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
@@ -101,7 +102,7 @@ type boundsLookup struct {
 func New(conn grpc.ClientConnInterface) *Client {
 	return &Client{
 		messageClient:  storagev1.NewMessageServiceClient(conn),
-		adminClient:    storagev1.NewStorageAdminServiceClient(conn),
+		adminClient:    statusdelta.NewClient(conn),
 		deliveryClient: storagev1.NewDeliveryServiceClient(conn),
 		cachedBounds:   BoundsByTopic{}, boundsFetchedAt: map[string]time.Time{},
 		pendingLookups: map[string]*boundsLookup{},

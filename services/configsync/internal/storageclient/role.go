@@ -15,6 +15,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/statusdelta"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -109,7 +110,7 @@ func NewRoleWatcher(o WatcherOptions, conn grpc.ClientConnInterface) *RoleWatche
 	o.SilenceTimeout = cmp.Or(o.SilenceTimeout, 3*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &RoleWatcher{
-		opts: o, client: storagev1.NewStorageAdminServiceClient(conn), changeCount: watermark.New(0),
+		opts: o, client: statusdelta.NewClient(conn), changeCount: watermark.New(0),
 		role: Role{NotMasterErr: errStarting},
 	}
 }

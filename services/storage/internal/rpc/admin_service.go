@@ -52,6 +52,9 @@ type Admin struct {
 // Status implements StorageAdminService.
 func (s *Admin) Status(ctx context.Context, req *storagev1.StatusRequest) (*storagev1.StatusResponse, error) {
 	st := s.visibleStatus(ctx)
+	if req != nil && req.KnownEpochsDigest != nil {
+		st.Epochs, st.EpochsDigest = omitKnownEpochs(st.GetEpochs(), req.GetKnownEpochsDigest())
+	}
 	if req.GetWithClock() {
 		st.Clock = timestamppb.Now()
 	}
@@ -80,9 +83,10 @@ func (s *Admin) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.Serve
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
+	encoder := statusEncoder{knownEpochsDigest: req.KnownEpochsDigest, onlyChanges: req.GetOnlyChanges()}
 	for {
 		changed := nextRole()
-		if err := stream.Send(&storagev1.WatchStatusResponse{Status: s.visibleStatus(stream.Context())}); err != nil {
+		if err := stream.Send(encoder.encode(s.visibleStatus(stream.Context()))); err != nil {
 			return err
 		}
 		select {

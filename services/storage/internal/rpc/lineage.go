@@ -11,9 +11,10 @@ import (
 
 // Epochs is the wire form of an epoch list.
 func Epochs(l epochs.History) []*storagev1.Epoch {
-	out := make([]*storagev1.Epoch, len(l))
+	out, entries := make([]*storagev1.Epoch, len(l)), make([]storagev1.Epoch, len(l))
 	for i, e := range l {
-		out[i] = &storagev1.Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: e.ID}
+		entries[i] = storagev1.Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: e.ID}
+		out[i] = &entries[i]
 	}
 	return out
 }

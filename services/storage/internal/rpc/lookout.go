@@ -30,7 +30,7 @@ func (p *Peers) callPromise(
 	ctx context.Context, addr string, conn *grpc.ClientConn, r *storagev1.PromiseRequest,
 ) (*storagev1.PromiseResponse, error) {
 	var reached peer.Peer
-	resp, err := storagev1.NewReplicationServiceClient(conn).Promise(ctx, r, grpc.Peer(&reached))
+	resp, err := p.promiseWithKnownEpochs(ctx, addr, conn, r, grpc.Peer(&reached))
 	if at, ok := reached.Addr.(*net.TCPAddr); ok && err == nil {
 		p.lastReached.Store(addr, at)
 		p.network.Prefetch(resp.GetHaAddress()) // It may have another name, which is first dialed in a failover.

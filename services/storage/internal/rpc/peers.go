@@ -23,6 +23,7 @@ type Peers struct {
 
 	network     *network.Network
 	lastReached sync.Map // has the *net.TCPAddr at which each address has last answered.
+	lastEpochs  sync.Map // has the knownEpochs from the last answer of each address.
 	lastConsult atomic.Pointer[storagev1.ConsultResponse]
 }
 

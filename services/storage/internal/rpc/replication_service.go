@@ -74,6 +74,7 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	}
 	// OnPromise has checked the caller's names. The ballot must already go by the caller's table versions.
 	resp := stateToWire(h)
+	resp.Epochs, resp.EpochsDigest = omitKnownEpochs(resp.GetEpochs(), req.GetKnownEpochsDigest())
 	resp.TablesNote = exchangeVersions(s.Versions, req.GetTablesNote())
 	if b := resp.GetBallot(); b != nil && s.Versions != nil {
 		b.TablesBehind = s.Versions.TablesBehind()
