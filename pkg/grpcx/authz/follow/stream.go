@@ -1,10 +1,12 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -51,20 +53,26 @@ func (f *Follower) stream(ctx context.Context, conn *grpc.ClientConn, s *source,
 	silent := time.AfterFunc(silence, func() { cancel(errSilent.With("address", s.address)) })
 	defer silent.Stop()
 	stream, err := configsyncv1.NewRightsServiceClient(conn).FollowRights(ctx)
-	for denials := int64(0); err == nil; {
-		req := &configsyncv1.FollowRightsRequest{Caller: f.Report()}
-		if now := req.GetCaller().GetStatus().GetDenials(); now != denials {
-			denials, req.Caller.Denials = now, f.Denials()
+	var lastReport *configsyncv1.ProcessRights
+	var offer *configsyncv1.RightsOffer
+	var resp *configsyncv1.FollowRightsResponse
+	for err == nil {
+		report := f.Report()
+		req := &configsyncv1.FollowRightsRequest{Caller: report, TakesRepeats: true}
+		if report.GetStatus().GetDenials() != lastReport.GetStatus().GetDenials() {
+			report.Denials = f.Denials()
+		} else if resp.GetTakesRepeats() && proto.Equal(report, lastReport) {
+			req.Caller = nil
 		}
 		if f.o.Role != nil { // after the version: a new leader that was promised its epoch before has not seen that one
 			req.KnownEpoch = f.o.Role.KnownEpoch()
 		}
 		_ = stream.Send(req) // Recv says why it has failed
-		var resp *configsyncv1.FollowRightsResponse
 		if resp, err = stream.Recv(); err == nil {
 			silent.Reset(silence)
 			answered()
-			if !f.consider(s, resp.GetOffer(), VersionIn(req.GetCaller())) {
+			lastReport, offer = report, cmp.Or(resp.GetOffer(), proto.CloneOf(offer))
+			if !f.consider(s, offer, VersionIn(report)) {
 				backoff.Sleep(ctx, Wait) // it would be sent again at once
 			}
 		}

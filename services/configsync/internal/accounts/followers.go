@@ -88,6 +88,8 @@ func (k *Service) FollowRights(
 ) error {
 	f := &follower{}
 	defer k.followers.remove(f)
+	var lastReport *configsyncv1.ProcessRights
+	var lastOffer *configsyncv1.RightsOffer
 	for first := true; ; first = false {
 		req, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -95,6 +97,7 @@ func (k *Service) FollowRights(
 		} else if err != nil {
 			return err
 		}
+		req.Caller = cmp.Or(req.GetCaller(), lastReport)
 		if req.GetCaller().GetService() == "" {
 			return errdefs.Invalid("caller", "is empty")
 		}
@@ -102,12 +105,17 @@ func (k *Service) FollowRights(
 			return err
 		}
 		offer, err := k.awaitOffer(stream.Context(), req.GetCaller(), first)
-		if err == nil {
-			err = stream.Send(&configsyncv1.FollowRightsResponse{Offer: offer})
-		}
 		if err != nil {
 			return err
 		}
+		resp := &configsyncv1.FollowRightsResponse{Offer: offer, TakesRepeats: true}
+		if req.GetTakesRepeats() && len(offer.GetDocument()) == 0 && proto.Equal(offer, lastOffer) {
+			resp.Offer = nil
+		}
+		if err := stream.Send(resp); err != nil {
+			return err
+		}
+		lastReport, lastOffer = req.GetCaller(), offer
 	}
 }
 
