@@ -63,7 +63,7 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	return st, nodes.Explain(err, a.n.addr)
 }
 
-// AnnounceProxy gives the node the report of a proxy, which it shows to operators. Proxies call it.
+// AnnounceProxy gives the node the report of a proxy, which it shows to operators.
 func (a *Admin) AnnounceProxy(ctx context.Context, report *clusterv1.Proxy) error {
 	_, err := clusterv1.NewProxyRegistryServiceClient(a.n.ungated).Announce(ctx, &clusterv1.AnnounceRequest{Proxy: report})
 	return nodes.Explain(err, a.n.addr)

@@ -41,7 +41,7 @@ func newSet(addresses []string, dialer *grpcx.Dialer, via *network.Network, r *r
 			return &node{addr: addr, conn: s.Gate(addr, conn), admin: admin, ungated: conn}
 		},
 		Status: func(ctx context.Context, n *node) (*configsyncv1.StatusResponse, error) {
-			return n.admin.Status(ctx, &configsyncv1.StatusRequest{})
+			return n.admin.Status(ctx, &configsyncv1.StatusRequest{OnlyRole: true})
 		},
 	})
 	if err != nil {

@@ -112,7 +112,8 @@ func (t *Topics) ListAfter(ctx context.Context, prefix, after string, f func(*To
 
 // Version returns the version of the table.
 func (t *Topics) Version(ctx context.Context) (*Version, error) {
-	resp, err := t.read.ListTopics(ctx, &configsyncv1.ListTopicsRequest{PageSize: 1})
+	const ofNoTopic = " " // Proxies ask each second, and an ordered topic names all broker groups.
+	resp, err := t.read.ListTopics(ctx, &configsyncv1.ListTopicsRequest{Prefix: ofNoTopic, PageSize: 1})
 	return resp.GetTableVersion(), err
 }
 

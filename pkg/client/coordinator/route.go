@@ -85,7 +85,7 @@ func newLeaders(o config.Options) (*leaders, error) {
 			return n
 		},
 		Status: func(ctx context.Context, n *node) (*config.NodeStatus, error) {
-			return n.admin.Status(ctx, &configsyncv1.StatusRequest{})
+			return n.admin.Status(ctx, &configsyncv1.StatusRequest{OnlyRole: true})
 		},
 		Elects: func(*config.NodeStatus) bool { return true },
 	})

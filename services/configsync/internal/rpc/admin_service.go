@@ -81,6 +81,9 @@ const (
 // Status implements ConfigAdminService.
 func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*configsyncv1.StatusResponse, error) {
 	who, status := authz.From(ctx), s.buildStatus()
+	if req.GetOnlyRole() {
+		status.Kinds, status.MixedGroups, status.Rights, status.ExpiringCertificates = nil, nil, nil, nil
+	}
 	status.MixedGroups = slices.DeleteFunc(slices.Clone(status.GetMixedGroups()), func(group string) bool {
 		return !who.May(authz.See, rights.Group(group))
 	})
