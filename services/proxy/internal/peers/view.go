@@ -54,7 +54,8 @@ func sharesRoutes(p *clusterv1.Proxy) bool {
 // afterwards.
 func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 	all := append(slices.Clip(others), own)
-	v := &View{self: parseReport(own, own, all)}
+	users := usersOfAddresses(all)
+	v := &View{self: parseReport(own, own, all, users)}
 	limit, hearsNone := SilenceLimit, !slices.ContainsFunc(others, isReporting)
 	if hearsNone && !own.GetDraining() && mayBeIsolated(own) {
 		limit = isolationTime
@@ -63,7 +64,7 @@ func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 		if !sharesRoutes(own) || !sharesRoutes(p) || !takesClients(p) || !isSameDeploymentKind(p, own) {
 			continue
 		}
-		other := parseReport(p, own, all)
+		other := parseReport(p, own, all, users)
 		if !other.isAtStandbySite && p.GetAge().AsDuration() < limit {
 			v.eligibleProxies = append(v.eligibleProxies, other)
 		}
@@ -101,10 +102,10 @@ func isSameDeploymentKind(a, b *clusterv1.Proxy) bool {
 	return (a.GetNode() == nil) == (b.GetNode() == nil)
 }
 
-func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
+func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy, users addressUsers) *proxy {
 	networks := report.GetClassic().GetNetworks()
 	p := &proxy{
-		Proxy:       report,
+		Proxy: report, behindBalancer: users.shareAdvertisedAddressOf(report),
 		sameMachine: report.GetHost() == own.GetHost() && slices.Equal(networks, own.GetClassic().GetNetworks()),
 	}
 	for _, text := range networks {
@@ -120,7 +121,6 @@ func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
 	for _, other := range all {
 		if other != report {
 			p.isAtStandbySite = p.isAtStandbySite || nodeDoesNotListSlave(other.GetNode(), report.GetNode())
-			p.behindBalancer = p.behindBalancer || isReporting(other) && p.sharesAddressWith(other)
 		}
 	}
 	return p
@@ -132,9 +132,28 @@ func nodeDoesNotListSlave(node, slave *clusterv1.Node) bool {
 		!slices.Contains(node.GetPeers(), slave.GetAddress())
 }
 
-func (p *proxy) sharesAddressWith(other *clusterv1.Proxy) bool {
-	return slices.ContainsFunc(other.GetRoutes(), func(r *clusterv1.Route) bool {
-		return r.GetClassicAddress() != "" && r.GetClassicAddress() == p.advertisedAddress(r.GetName())
+// addressUsers has the reporting proxies by their classic addresses.
+type addressUsers map[groupAddress][]*clusterv1.Proxy
+
+type groupAddress struct{ brokerName, address string }
+
+func usersOfAddresses(all []*clusterv1.Proxy) addressUsers {
+	users := addressUsers{}
+	for _, p := range all {
+		for _, r := range p.GetRoutes() {
+			if at := (groupAddress{r.GetName(), r.GetClassicAddress()}); at.address != "" && isReporting(p) {
+				users[at] = append(users[at], p)
+			}
+		}
+	}
+	return users
+}
+
+// shareAdvertisedAddressOf reports whether another proxy has an address that p advertises.
+func (u addressUsers) shareAdvertisedAddressOf(p *clusterv1.Proxy) bool {
+	isOther := func(user *clusterv1.Proxy) bool { return user != p }
+	return slices.ContainsFunc(p.GetRoutes(), func(r *clusterv1.Route) bool {
+		return r.GetAdvertised() && slices.ContainsFunc(u[groupAddress{r.GetName(), r.GetClassicAddress()}], isOther)
 	})
 }
 
