@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
@@ -35,6 +37,39 @@ func TestReportsOfProxiesAreBoundedAndExpire(t *testing.T) {
 		}
 		if err := announce("one more", false); err != nil {
 			t.Errorf("after the others have expired: %v", err)
+		}
+	})
+}
+
+func TestUnchangedReportsTravelAsDigests(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		d := NewDiscovery(func() *clusterv1.Node { return &clusterv1.Node{Master: true} })
+		announce := func(p *clusterv1.Proxy, repeated uint64) *clusterv1.AnnounceResponse {
+			resp, err := d.Announce(t.Context(), &clusterv1.AnnounceRequest{Proxy: p, RepeatedDigest: repeated})
+			testkit.Must(t, err)
+			return resp
+		}
+		first, second := announce(&clusterv1.Proxy{Listen: ":1"}, 0), announce(&clusterv1.Proxy{Listen: ":2"}, 0)
+		if first.GetReportersDigest() == second.GetReportersDigest() || !first.GetNode().GetMaster() {
+			t.Errorf("the answers to two proxies: %v and %v", first, second)
+		}
+		<-time.After(reporterTimeout)
+		if again := announce(nil, first.GetDigest()); !proto.Equal(again, first) {
+			t.Errorf("a repeat while the second proxy is silent: %v, want %v", again, first)
+		}
+		resp, err := d.Describe(t.Context(),
+			&clusterv1.DescribeRequest{ByDigest: true, KnownDigests: []uint64{first.GetDigest()}})
+		testkit.Must(t, err)
+		listed := map[uint64]string{}
+		for _, r := range resp.GetListedReports() {
+			listed[r.GetDigest()] = r.GetAge().AsDuration().String() + r.GetProxy().GetListen()
+		}
+		if listed[first.GetDigest()] != "0s" || listed[second.GetDigest()] != "1.5s:2" || len(resp.GetProxies()) > 0 {
+			t.Errorf("the list for a caller that knows the first report: %v", resp)
+		}
+		announce(&clusterv1.Proxy{Listen: ":1", Stopped: true}, 0)
+		if late := announce(nil, first.GetDigest()); late.GetDigest() != 0 {
+			t.Errorf("a replaced report was repeated: %v", late)
 		}
 	})
 }

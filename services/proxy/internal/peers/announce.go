@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,21 +48,21 @@ type Announcer struct {
 	// ExpiringCertificates returns the expiring certificates of the proxy. It may be nil.
 	ExpiringCertificates func() []*clusterv1.ExpiringCertificate
 
-	log                  *slog.Logger
-	network              *network.Network
-	draining             atomic.Bool
-	stopBegun            chan struct{}
-	cachedClassicPorts   atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassicPorts.
-	peerReports          reportCache
-	askedConfigSyncCount atomic.Int32 // It counts the config sync nodes that were asked once.
-	cachedView           atomic.Pointer[datedView]
+	log                *slog.Logger
+	network            *network.Network
+	draining           atomic.Bool
+	stopBegun          chan struct{}
+	cachedClassicPorts atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassicPorts.
+	peerReports        reportCache
+	registries         []*registry
+	cachedView         atomic.Pointer[datedView]
 	// WatchForCutOff sets these three.
 	cutOffFromMaster, isolated, hearsNoPeer atomic.Bool
 }
 
 // NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
 func NewAnnouncer(c *route.Cluster, n *network.Network, log *slog.Logger) *Announcer {
-	return &Announcer{Cluster: c, network: n, log: log, stopBegun: make(chan struct{})}
+	return &Announcer{Cluster: c, network: n, log: log, stopBegun: make(chan struct{}), registries: registriesOf(c)}
 }
 
 // BeginStop takes the proxy out of the shared routes, and tells the other proxies at once. It waits a moment for their
@@ -72,12 +73,8 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), stopReportTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
-	for _, b := range a.Cluster.Brokers() {
-		for _, addr := range b.Addresses.ConfigSyncs {
-			if b.IsGroupMember(addr) {
-				calls.Go(func() { a.refreshPeerReports(ctx, b, addr) })
-			}
-		}
+	for _, r := range a.chooseSources() {
+		calls.Go(func() { a.refreshPeerReports(ctx, r) })
 	}
 	calls.Wait()
 }
@@ -145,28 +142,18 @@ func (a *Announcer) Run(ctx context.Context) error {
 			a.askOverdueProxies(ctx)
 		}
 	})
-	for _, b := range a.Cluster.Brokers() {
-		for _, addr := range b.Addresses.ConfigSyncs {
-			all.Go(func() { a.keepReportingTo(ctx, b, addr) })
-		}
-	}
+	a.keepReporting(ctx)
+	a.reportStop(context.WithoutCancel(ctx))
 	all.Wait()
 	return nil
 }
 
-func (a *Announcer) keepReportingTo(ctx context.Context, b *route.Broker, addr string) {
-	node, err := b.ConfigClient().Admin(addr)
-	if err != nil {
-		return
-	}
-	send := func(ctx context.Context, limit time.Duration, stopped bool) {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		p := a.OwnReport()
-		p.Stopped = stopped
-		_ = node.AnnounceProxy(ctx, p)
-	}
-	countAsked, stopBegun := sync.OnceFunc(func() { a.askedConfigSyncCount.Add(1) }), a.stopBegun
+// keepReporting starts a round of calls about once a second. A node that still owes an answer misses the round.
+func (a *Announcer) keepReporting(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	var report *clusterv1.Proxy
+	stopBegun := a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
 	for pause := route.PollInterval / 16; ; pause = min(2*pause, route.HeartbeatInterval) {
 		select {
@@ -174,26 +161,51 @@ func (a *Announcer) keepReportingTo(ctx context.Context, b *route.Broker, addr s
 		case <-stopBegun: // The next reports come sooner again, as the other proxies may be stopping too.
 			stopBegun, pause = nil, route.PollInterval/16
 		case <-ctx.Done():
-			send(context.WithoutCancel(ctx), stopReportTimeout, true)
 			return
 		}
-		if b.IsGroupMember(addr) { // A node of another cluster would lead its operators to this proxy.
-			send(ctx, route.PollTimeout, false)
-			a.refreshPeerReports(ctx, b, addr)
+		if now := a.OwnReport(); !proto.Equal(now, report) {
+			report = now
 		}
-		countAsked()
+		a.startRound(ctx, report, &calls)
 	}
 }
 
-// refreshPeerReports takes the reports of the other proxies from a config sync node.
-func (a *Announcer) refreshPeerReports(ctx context.Context, b *route.Broker, addr string) {
-	if !a.needsPeerReports() {
-		return
+func (a *Announcer) startRound(ctx context.Context, report *clusterv1.Proxy, calls *sync.WaitGroup) {
+	sources := a.chooseSources()
+	for _, r := range a.registries {
+		// A node of another cluster would lead its operators to this proxy.
+		if !r.isMember() || !r.beginRound() {
+			continue
+		}
+		calls.Go(func() {
+			r.announce(ctx, report)
+			isSource := slices.Contains(sources, r)
+			if isSource {
+				a.refreshPeerReports(ctx, r)
+			}
+			r.endRound(isSource)
+		})
 	}
-	asked := time.Now()
-	for _, p := range a.Cluster.FetchProxyReports(ctx, b, addr) {
-		if p.GetHost() != a.Host || p.GetListen() != a.Listen {
-			a.peerReports.record(p, asked)
+}
+
+func (a *Announcer) reportStop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stopReportTimeout)
+	defer cancel()
+	report := a.OwnReport()
+	report.Stopped = true
+	var calls sync.WaitGroup
+	for _, r := range a.registries {
+		calls.Go(func() { r.announce(ctx, report) })
+	}
+	calls.Wait()
+}
+
+// refreshPeerReports takes the reports of the other proxies from a config sync node.
+func (a *Announcer) refreshPeerReports(ctx context.Context, from *registry) {
+	reports, _ := from.fetch(ctx, route.PollTimeout) // The polls log a node that is away.
+	for _, r := range reports {
+		if r.report.GetHost() != a.Host || r.report.GetListen() != a.Listen {
+			a.peerReports.recordDated(r)
 		}
 	}
 }

@@ -31,19 +31,32 @@ type reportCache struct {
 	entries map[string]datedReport // The key is the proxyID.
 }
 
+// datedReport is a report with the time at which it was made. The report is shared, and never changed.
 type datedReport struct {
 	report *clusterv1.Proxy
 	at     time.Time
 }
 
-// record keeps a report, unless a later one is known. asked is when the report was requested.
+// withAge returns a copy of the report that has its present age.
+func (r datedReport) withAge() *clusterv1.Proxy {
+	p := proto.CloneOf(r.report)
+	p.Age = durationpb.New(time.Since(r.at))
+	return p
+}
+
+// record is recordDated for a report that has an age. asked is when the report was requested.
 func (d *reportCache) record(p *clusterv1.Proxy, asked time.Time) {
+	d.recordDated(datedReport{p, asked.Add(-p.GetAge().AsDuration())})
+}
+
+// recordDated keeps a report, unless a later one is known.
+func (d *reportCache) recordDated(next datedReport) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.entries == nil {
 		d.entries = map[string]datedReport{}
 	}
-	id, next := proxyID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
+	id, p := proxyID(next.report), next.report
 	old := d.entries[id]
 	isNewer := next.at.After(old.at)
 	if proto.Equal(old.report.GetStartedAt(), p.GetStartedAt()) && old.report.GetDraining() != p.GetDraining() {
@@ -55,14 +68,21 @@ func (d *reportCache) record(p *clusterv1.Proxy, asked time.Time) {
 }
 
 // reports returns the reports with their present ages.
-func (d *reportCache) reports() (all []*clusterv1.Proxy) {
+func (d *reportCache) reports() []*clusterv1.Proxy { return withAges(d.datedReports()) }
+
+func withAges(reports []datedReport) (all []*clusterv1.Proxy) {
+	for _, r := range reports {
+		all = append(all, r.withAge())
+	}
+	return all
+}
+
+func (d *reportCache) datedReports() (all []datedReport) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.entries, func(_ string, e datedReport) bool { return time.Since(e.at) > forgetAfter })
 	for _, id := range slices.Sorted(maps.Keys(d.entries)) {
-		p := proto.CloneOf(d.entries[id].report)
-		p.Age = durationpb.New(time.Since(d.entries[id].at))
-		all = append(all, p)
+		all = append(all, d.entries[id])
 	}
 	return all
 }
@@ -83,16 +103,19 @@ func (d *reportCache) anyLiveReportMatches(condition func(*clusterv1.Proxy) bool
 // asks the node of a master that was just lost: a client that is sent to a dead node stays there for 30 s.
 func (a *Announcer) askOverdueProxies(ctx context.Context) {
 	hadLostMaster := func(r *clusterv1.Route) bool {
+		if !r.GetBesideMaster() {
+			return false
+		}
 		b := a.Cluster.Broker(r.GetName())
-		return r.GetBesideMaster() && b != nil && b.Down()
+		return b != nil && b.Down()
 	}
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	for _, p := range a.peerReports.reports() {
-		age, addr := p.GetAge().AsDuration(), a.proxyAddress(p)
+	for _, r := range a.peerReports.datedReports() {
+		p, age, addr := r.report, time.Since(r.at), a.proxyAddress(r.report)
 		isDoubtful := age > overdueAge || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
 		if isDoubtful && age < 2*SilenceLimit && addr != "" && sharesRoutes(p) && !p.GetStopped() {
-			calls.Go(func() { a.refreshReportDirectly(ctx, p, addr) })
+			calls.Go(func() { a.refreshReportDirectly(ctx, r.withAge(), addr) })
 		}
 	}
 }

@@ -1,6 +1,8 @@
 // Package peers is what a proxy knows of the other proxies, and how it shares its clients with them.
 //
 //	announce.go, directory.go   Proxies exchange reports through the config sync nodes.
+//	registry.go, contents.go    A report that has not changed travels as its digest, in both directions.
+//	sources.go                  A proxy reports to all nodes, but fetches the others' reports from a few.
 //	view.go, placement.go       These pure rules choose the proxy that a classic route names.
 //	successor.go                A stopping proxy with local routes hands its clients over.
 //	cutoff.go                   A proxy that is cut off from a serving master sends its clients away.

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
@@ -106,11 +107,7 @@ func (a *Announcer) View(ctx context.Context) *View {
 	return v.View
 }
 
-// askedAllConfigSyncs reports whether each config sync node was asked for its reports once.
+// askedAllConfigSyncs reports whether no config sync node may have reports that this proxy has yet to ask for.
 func (a *Announcer) askedAllConfigSyncs() bool {
-	nodes := 0
-	for _, b := range a.Cluster.Brokers() {
-		nodes += len(b.Addresses.ConfigSyncs)
-	}
-	return int(a.askedConfigSyncCount.Load()) == nodes
+	return !slices.ContainsFunc(a.registries, func(r *registry) bool { return r.isMember() && !r.state().surveyed })
 }

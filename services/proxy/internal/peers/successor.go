@@ -23,25 +23,6 @@ func (a *Announcer) WatchSuccessor(ctx context.Context, handOver func(map[string
 	}
 }
 
-// reportsFromAnyNode returns the proxies' reports from the first config sync node that answers.
-func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy, bool) {
-	for _, b := range a.Cluster.Brokers() {
-		for _, addr := range b.Addresses.ConfigSyncs {
-			node, err := b.ConfigClient().Admin(addr)
-			if err != nil || !b.IsGroupMember(addr) {
-				continue
-			}
-			ask, cancel := context.WithTimeout(ctx, route.ShortTimeout)
-			reports, err := node.Proxies(ask)
-			cancel()
-			if err == nil {
-				return reports, true
-			}
-		}
-	}
-	return nil, false
-}
-
 // successorAddresses returns the classic addresses of a proxy that can take this proxy's clients, or nil. The random
 // number draw chooses among several proxies.
 func successorAddresses(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {

@@ -19,6 +19,8 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
@@ -33,6 +35,9 @@ type idleMaster struct {
 	frozen, demoted atomic.Bool
 	calls           atomic.Int64
 	ended           <-chan struct{}
+
+	isRelease7, hasReport atomic.Bool
+	fullReports           atomic.Int64
 }
 
 func (m *idleMaster) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -57,7 +62,7 @@ func (m *idleMaster) serve(_ any, s grpc.ServerStream) error {
 	case clusterv1.DiscoveryService_Describe_FullMethodName:
 		return s.SendMsg(&clusterv1.DescribeResponse{Node: &clusterv1.Node{Master: !m.demoted.Load()}})
 	case clusterv1.ProxyRegistryService_Announce_FullMethodName:
-		return s.SendMsg(&clusterv1.AnnounceResponse{})
+		return m.takeReport(s)
 	case storagev1.StorageAdminService_WatchStatus_FullMethodName:
 		var req storagev1.WatchStatusRequest
 		for err := s.RecvMsg(&req); err == nil && !m.frozen.Load(); {
@@ -67,6 +72,27 @@ func (m *idleMaster) serve(_ any, s grpc.ServerStream) error {
 	}
 	<-m.ended // An answer at the deadline of the call could arrive before the caller gives up.
 	return nil
+}
+
+func (m *idleMaster) takeReport(s grpc.ServerStream) error {
+	var req clusterv1.AnnounceRequest
+	if err := s.RecvMsg(&req); err != nil {
+		return err
+	}
+	if req.GetProxy() != nil {
+		m.fullReports.Add(1)
+		m.hasReport.Store(true)
+	}
+	resp := &clusterv1.AnnounceResponse{Node: &clusterv1.Node{Master: !m.demoted.Load()}}
+	switch {
+	case m.isRelease7.Load() && req.GetProxy() == nil:
+		return grpcx.ToStatus(errdefs.Invalid("proxy.listen", "is empty"))
+	case m.isRelease7.Load():
+		resp.Node = nil
+	case m.hasReport.Load():
+		resp.Digest = 7
+	}
+	return s.SendMsg(resp)
 }
 
 func (m *idleMaster) callsWithin(d time.Duration) int64 {
@@ -95,7 +121,7 @@ func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *route.Broke
 		all.Go(func() { server.Serve(m.listener) })
 		all.Go(func() { c.Run(t.Context()) })
 		all.Go(func() { a.Run(t.Context()) })
-		t.Cleanup(func() { c.Close(); server.Stop(); all.Wait() })
+		t.Cleanup(func() { server.Stop(); all.Wait(); c.Close() })
 		<-time.After(time.Minute)
 		f(t, m, c.Broker("a"))
 	})
@@ -112,6 +138,27 @@ func TestAnIdleProxyMakesFewCalls(t *testing.T) {
 		if more := m.callsWithin(time.Minute) - idle; more < 85 {
 			t.Errorf("a waiting consumer adds %d calls in a minute, so its leader is not checked twice a second", more)
 		}
+	})
+}
+
+func TestAReportIsSentInFullOnlyToANodeThatLacksIt(t *testing.T) {
+	besideIdleMaster(t, func(t *testing.T, m *idleMaster, _ *route.Broker) {
+		const rounds = 10
+		expect := func(when string, fullReports, calls int64) {
+			t.Helper()
+			m.fullReports.Store(0)
+			made := m.callsWithin(rounds * route.HeartbeatInterval)
+			if sent := m.fullReports.Load(); sent != fullReports || made > calls {
+				t.Errorf("%s: %d full reports in %d calls, want %d in %d", when, sent, made, fullReports, calls)
+			}
+		}
+		expect("without a change", 0, 2*rounds)
+		m.hasReport.Store(false)
+		expect("after the node's restart", 1, 2*rounds+1)
+		m.isRelease7.Store(true)
+		expect("after the node's downgrade", rounds, 2*rounds+1)
+		m.isRelease7.Store(false)
+		expect("after the node's upgrade", 1, 2*rounds)
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
+
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
@@ -55,22 +57,14 @@ func (b *Broker) RouteReport() *clusterv1.Route {
 	}
 }
 
-// FetchProxyReports returns the proxies' reports from a config sync node of b, whose answer also counts as its
-// heartbeat. It returns nil after a failure, since the polls log a node that is away.
-func (c *Cluster) FetchProxyReports(ctx context.Context, b *Broker, addr string) []*clusterv1.Proxy {
-	conn, err := c.configSyncConns.Get(addr)
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, PollTimeout)
-	defer cancel()
-	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
-	if err != nil {
-		return nil
-	}
-	node := resp.GetNode()
+// ConfigSyncConn returns the shared connection to a config sync node. The caller must not close it.
+func (c *Cluster) ConfigSyncConn(addr string) (*grpc.ClientConn, error) {
+	return c.configSyncConns.Get(addr)
+}
+
+// RecordConfigSyncHeartbeat takes what the config sync node at addr has just said of itself.
+func (b *Broker) RecordConfigSyncHeartbeat(addr string, node *clusterv1.Node) {
 	b.health.configSyncBeats.record(addr, heartbeat{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
-	return resp.GetProxies()
 }
 
 // SetReachedByOtherProxies records whether another proxy reaches the master that this proxy lacks.
