@@ -25,6 +25,10 @@ import (
 // upstreamTimeout bounds the calls of this file. The token of a link is valid for twice as long.
 const upstreamTimeout = 5 * time.Second
 
+// moveTime is what a healthy master may need, besides two rounds of retention, to move the waiting messages out of a
+// file and to have its slaves confirm them.
+const moveTime = 3 * time.Second
+
 func (a *app) openRetention() error {
 	p, err := a.cfg.policy()
 	if err != nil || !p.Enabled() {
@@ -39,7 +43,8 @@ func (a *app) openRetention() error {
 	a.cleaner, err = retention.New(retention.Options{
 		Policy: p, Interval: a.cfg.CleanResourceInterval, AgeEvidence: a.retentionGroup,
 		ArchivedUpTo: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
-		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
+		Grace: 2*a.cfg.CleanResourceInterval + moveTime,
+		Log:   a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
 	}, a.log, retained{a}, retained{a})
 	return err
 }

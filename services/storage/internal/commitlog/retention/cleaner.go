@@ -1,7 +1,6 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -62,8 +61,10 @@ type Options struct {
 	ArchivedUpTo func(due int64) int64
 	// ArchiveGrace is how long files may wait for the archive before that is reported. A listing takes time.
 	ArchiveGrace time.Duration
-	Log          *slog.Logger
-	Meter        metric.Meter
+	// Grace is the same for files that wait for a slave, for the indexes, or for the master to move messages.
+	Grace time.Duration
+	Log   *slog.Logger
+	Meter metric.Meter
 }
 
 // State is what a Cleaner has done since its start, and what it cannot do now. Sizes are in bytes.
@@ -85,12 +86,12 @@ type Cleaner struct {
 	holds               RemovalHolds
 	removedBytesCounter metric.Int64Counter
 
-	writtenMark         *watermark.Mark // the Written watermark for which the next three fields are valid
-	expiredByOwnClock   expiredFiles    // by this node's clock
-	expiredByPeerClock  expiredFiles    // by the second clock
-	indexesFirstOffset  int64           // first offset of the indexes
-	otherFilesSize      cachedValue     // bytes of other files on the disk, before a removal
-	heldForArchiveSince time.Time       // since when files wait for the archive; zero: they do not
+	writtenMark        *watermark.Mark // the Written watermark for which the next three fields are valid
+	expiredByOwnClock  expiredFiles    // by this node's clock
+	expiredByPeerClock expiredFiles    // by the second clock
+	indexesFirstOffset int64           // first offset of the indexes
+	otherFilesSize     cachedValue     // bytes of other files on the disk, before a removal
+	waits              map[string]wait // by the reason of the hold
 
 	removalMu sync.Mutex // held during a removal, and during a pause
 
@@ -109,7 +110,7 @@ func (s cachedValue) valid() bool { return time.Now().Before(s.until) }
 // New makes a Cleaner.
 func New(o Options, log Log, indexes Indexes, holds RemovalHolds) (*Cleaner, error) {
 	o.Log = o.Log.With("component", "retention")
-	c := &Cleaner{opts: o, log: log, indexes: indexes, holds: holds}
+	c := &Cleaner{opts: o, log: log, indexes: indexes, holds: holds, waits: map[string]wait{}}
 	return c, c.instrument(o.Meter)
 }
 
@@ -146,10 +147,7 @@ func (c *Cleaner) RunRound(ctx context.Context) {
 	if err := c.clean(ctx, &s); err != nil {
 		s.HoldReason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
-	if s.HoldReason != ReasonArchiveLacks {
-		c.heldForArchiveSince = time.Time{}
-	} else if c.heldForArchiveSince = cmp.Or(c.heldForArchiveSince, time.Now()); time.Since(c.heldForArchiveSince) <
-		c.opts.ArchiveGrace {
+	if c.isWithinGrace(s) && s.HoldReason != was {
 		s.HeldBytes, s.HoldReason, s.Remedy = 0, "", ""
 	}
 	if s.HoldReason != "" && s.HoldReason != was {

@@ -203,3 +203,26 @@ func TestWaitingMessagesAreMovedWhileFilesWaitForTheArchive(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAFileThatStaysIsReported(t *testing.T) {
+	for reason, holdFrom := range map[string]func(*world, int64){
+		ReasonMessagesWait: func(w *world, offset int64) { w.undelivered = offset },
+		ReasonPeerLacks:    func(w *world, offset int64) { w.lacks = offset },
+		ReasonArchiveLacks: func(w *world, offset int64) { w.opts.ArchivedUpTo = func(int64) int64 { return offset } },
+	} {
+		inWorld(t, Policy{MaxSize: 300}, func(t *testing.T, w *world) {
+			w.opts.Grace, w.opts.ArchiveGrace = 5*time.Second, 5*time.Second
+			for first := int64(600); first <= 1600; first += 100 { // Each round finds another file held.
+				w.mark.Advance(first + 350)
+				holdFrom(w, first+50)
+				w.after(t, time.Second, first, "")
+			}
+			w.after(t, 5*time.Second-1, 1600, "")
+			w.after(t, 1, 1600, reason)
+			w.after(t, time.Second, 1600, reason)
+			if log := w.logged.String(); strings.Count(log, "level=WARN") != 1 {
+				t.Errorf("%s: want one warning:\n%s", reason, log)
+			}
+		})
+	}
+}
