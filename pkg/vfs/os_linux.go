@@ -344,7 +344,7 @@ func (m *osMapping) Close() error {
 	}
 	mem := m.mem
 	m.mem = nil
-	if err := unix.Munmap(mem); err != nil {
+	if err := munmap(mem); err != nil {
 		return &fs.PathError{Op: "munmap", Path: m.name, Err: err}
 	}
 	return nil

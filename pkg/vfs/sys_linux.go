@@ -187,41 +187,6 @@ func fileLength(fd int) (int64, error) {
 	return st.Size, nil
 }
 
-// mmap refuses what lies after the end of the file: touching it would be a SIGBUS.
-func mmap(fd int, size int64, write bool) ([]byte, error) {
-	length, err := fileLength(fd)
-	if err != nil {
-		return nil, err
-	}
-	if size <= 0 || size > length || int64(int(size)) != size {
-		return nil, unix.EINVAL
-	}
-	return unix.Mmap(fd, 0, int(size), protection(write), unix.MAP_SHARED)
-}
-
-func protection(write bool) int {
-	if write {
-		return unix.PROT_READ | unix.PROT_WRITE
-	}
-	return unix.PROT_READ
-}
-
-// remap replaces the pages of mem that hold [off, off+n) by fd's pages or, where fd is -1, by read-only zeros.
-func remap(mem []byte, fd int, off, n int64, write bool) error {
-	page := int64(os.Getpagesize())
-	end := min(off+n, int64(len(mem)))
-	off -= off % page
-	if off < 0 || off >= end {
-		return unix.EINVAL
-	}
-	flags, from := unix.MAP_SHARED, off
-	if fd < 0 {
-		flags, from, write = unix.MAP_PRIVATE|unix.MAP_ANONYMOUS, 0, false
-	}
-	_, err := unix.MmapPtr(fd, from, unsafe.Pointer(&mem[off]), uintptr(end-off), protection(write), flags|unix.MAP_FIXED)
-	return err
-}
-
 // populate makes the pages of [off, off+n) present and writable.
 func populate(mem []byte, off, n int64) error {
 	if off < 0 || n < 0 {

@@ -114,7 +114,7 @@ type Mapping interface {
 	// Populate touches the pages of [off, off+n) for writing, so that the first store there does not fault.
 	Populate(off, n int64) error
 	// Blank puts zeros, for reading only, into the place of the pages of [off, off+n), which cannot be read; Restore has them
-	// show the file again.
+	// show the file again. Restore also frees their page tables, and others may use the memory meanwhile.
 	Blank(off, n int64) error
 	Restore(off, n int64) error
 	Close() error
