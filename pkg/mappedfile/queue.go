@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sort"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -234,9 +235,11 @@ func (q *Queue) Find(offset int64) *File {
 
 // SyncRange makes what was written to [from, to) durable, file by file from the front. An error is ErrSync.
 func (q *Queue) SyncRange(from, to int64) error {
-	for _, f := range q.Files() {
-		if f.End() <= from || f.start >= to {
-			continue
+	files := q.Files()
+	first := sort.Search(len(files), func(i int) bool { return files[i].End() > from })
+	for _, f := range files[first:] {
+		if f.start >= to {
+			break
 		}
 		if err := f.Sync(); err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sort"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -42,9 +43,11 @@ func (l *Log) flush() error {
 		return nil
 	}
 	began := time.Now()
-	for _, f := range l.queue.Files() {
-		if f.End() <= from || f.Start() >= to {
-			continue
+	files := l.queue.Files()
+	first := sort.Search(len(files), func(i int) bool { return files[i].End() > from })
+	for _, f := range files[first:] {
+		if f.Start() >= to {
+			break
 		}
 		if err := f.Sync(); err != nil {
 			return l.fail(err)

@@ -45,7 +45,10 @@ func (l *Log) leaveAbort() error {
 func (l *Log) lowerLogics(from int64) {
 	stamp := l.cp.Get(checkpoint.Logics)
 	for _, f := range l.queue.Files() {
-		if first, ok := recovery.FirstStamp(f); ok && f.Start() > from {
+		if f.Start() <= from {
+			continue
+		}
+		if first, ok := recovery.FirstStamp(f); ok {
 			stamp = min(stamp, first+recovery.Slack-1)
 		}
 	}

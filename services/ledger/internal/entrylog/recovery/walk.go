@@ -3,6 +3,7 @@ package recovery
 import (
 	"bytes"
 	"errors"
+	"sort"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
@@ -69,12 +70,12 @@ type walk struct {
 
 // rest returns the file that holds pos and its bytes from there on.
 func (w *walk) rest(pos int64) (*mappedfile.File, []byte) {
-	for i := len(w.files) - 1; i >= 0; i-- {
-		if f := w.files[i]; pos >= f.Start() && pos < f.End() {
-			return f, f.Bytes()[pos-f.Start():]
-		}
+	i := sort.Search(len(w.files), func(i int) bool { return w.files[i].End() > pos })
+	if i == len(w.files) || pos < w.files[i].Start() {
+		return nil, nil
 	}
-	return nil, nil
+	f := w.files[i]
+	return f, f.Bytes()[pos-f.Start():]
 }
 
 // read reads the entry at End, with which rest of f begins; blank: there is none, and the file ends there.
