@@ -25,6 +25,16 @@
 // Beside live traffic, call Load first. It waits for the disk in a system call, where a page fault would keep one of Go's
 // processors, and it reads ahead only where the readers of a file use a quarter of it or more.
 //
+// The kernel needs 2 MiB of page tables for each GiB that was read through a mapping, and cannot reclaim them. So
+// Bytes, BytesFrom, Touch and Load count these tables, for all queues of the process together. Above 6 MiB, the files
+// that have gone longest without a further table are mapped anew in the background, which frees their tables. Above
+// 8 MiB, a reader that needs a further table waits for that. A file also loses its tables 15 to 30 seconds after its
+// last reader. Its addresses, its blanked pages and the page cache with its dirty pages stay as they are, so a reader
+// that holds its memory pays only a minor page fault. Stores into Writable's memory are not counted.
+//
+// Tables that neighbouring mappings share are not freed. With pages of 4 KiB, files of less than 1 GiB therefore keep
+// 4 KiB for each GiB, and files of less than 2 MiB keep all their tables, which is at most 4 KiB for each file.
+//
 // What this package does not do: it knows no records and no end of data. It syncs only what it created or truncated itself, and what
 // SyncRange and Renew are asked for.
 package mappedfile

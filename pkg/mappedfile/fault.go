@@ -20,7 +20,7 @@ const sector = 4 << 10
 type repairs struct {
 	any     atomic.Bool // there are some
 	inPlace atomic.Bool // stores into the map need no new block
-	mu      sync.Mutex  // guards what follows
+	mu      sync.Mutex  // guards what follows, and is held while the mapping is replaced or closed
 	pages   []int64     // positions of pages that cannot be read, in order; their memory is zeros
 	// [from, to) holds bytes that should be zeros and could not be overwritten, as the disk was full.
 	from, to int64
@@ -103,7 +103,7 @@ func (f *File) damage(pos int64) error {
 
 // Touch reads a byte of each page of [pos, pos+n), under Guard, so that its memory can be used without one for a moment.
 func (f *File) Touch(pos, n int64) {
-	b := f.mem[pos : pos+n]
+	b := f.BytesFrom(pos, n)[:n]
 	Guard([]*File{f}, func() { touch(b) })
 }
 
@@ -286,6 +286,6 @@ func (f *File) written(pos, n int64) {
 // copyTo is ReadAt where the disk has failed: what cannot be read is zeros.
 func (f *File) copyTo(p []byte, pos int64) int {
 	n := 0
-	Guard([]*File{f}, func() { n = copy(p, f.mem[pos:]) })
+	Guard([]*File{f}, func() { n = copy(p, f.BytesFrom(pos, int64(len(p)))) })
 	return n
 }

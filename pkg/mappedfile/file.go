@@ -30,6 +30,7 @@ type File struct {
 	release  func() // Release, made once
 	reserved atomic.Bool
 	repairs  repairs
+	tables   pageTables
 	// unreadable is called with each page that the disk cannot read, and its offsets; it may be nil.
 	unreadable func(err error, from, to int64)
 
@@ -75,7 +76,9 @@ func (f *File) mapForReading() error {
 		f.read = m
 	}
 	f.mem = f.mapping().Bytes()
-	f.cache, _ = f.mapping().(vfs.Cache)
+	if f.cache, _ = f.mapping().(vfs.Cache); f.cache != nil {
+		f.tables.present = make([]atomic.Uint64, (f.tableCount()+63)/64)
+	}
 	return nil
 }
 
@@ -131,7 +134,14 @@ func (f *File) Admit() { f.state.And(^shut) }
 
 // Bytes is the mapped file for reading, nil when the queue is not mapped. Hold a lease while touching it, and do that under Guard
 // or right after Touch: a page that the disk cannot read ends the process otherwise.
-func (f *File) Bytes() []byte { return f.mem }
+// The whole file counts against the bound on page tables, so use BytesFrom to read a part.
+func (f *File) Bytes() []byte { return f.BytesFrom(0, f.size) }
+
+// BytesFrom is Bytes()[pos:] for a caller that reads only the first n of these bytes.
+func (f *File) BytesFrom(pos, n int64) []byte {
+	f.noteRead(pos, n)
+	return f.mem[pos:]
+}
 
 // Writable returns the mapped file for stores, which Bytes shows at once. It reserves the file first: vfs.ErrNoSpace when
 // it does not fit on the disk. Only the owner calls it, where the file is InPlace, and uses the memory, through Store, until the
@@ -267,6 +277,9 @@ func (f *File) close(grace time.Duration) error {
 	if err := f.Drain(grace); err != nil {
 		return err
 	}
+	budget.bytes.Add(-budget.remove(f))
+	f.repairs.mu.Lock() // waits for mapAnew
+	defer f.repairs.mu.Unlock()
 	var errs []error
 	for _, m := range []vfs.Mapping{f.read, f.write} {
 		if m != nil {

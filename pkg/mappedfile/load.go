@@ -14,6 +14,8 @@ const (
 	regionSize = 1 << 20
 	partSize   = regionSize / 64
 	denseParts = 16
+	// groupRegions is how many regions are allocated together.
+	groupRegions = 16
 	// aheadRegions bounds how far the disk is ahead of sequential readers.
 	aheadRegions = 2
 	// usageLife is how long a page that was seen in memory is taken to be there.
@@ -31,8 +33,17 @@ type region struct {
 
 func (r *region) dense() bool { return bits.OnesCount64(r.used.Load()) >= denseParts }
 
-// usage has the regions of a file.
-type usage []region
+// usage has the regions of a file. They are made in groups when they are needed, so that a look into each file of a
+// long log takes little memory.
+type usage []atomic.Pointer[[groupRegions]region]
+
+func (u usage) region(i int64) *region {
+	group := &u[i/groupRegions]
+	if group.Load() == nil {
+		group.CompareAndSwap(nil, new([groupRegions]region))
+	}
+	return &group.Load()[i%groupRegions]
+}
 
 // usage returns what is known of the file. All of it is forgotten after usageLife, so that readers need no clock, and
 // a file without readers takes no memory.
@@ -40,7 +51,7 @@ func (f *File) usage() usage {
 	if u := f.used.Load(); u != nil {
 		return *u
 	}
-	u := make(usage, (f.size+regionSize-1)/regionSize)
+	u := make(usage, (f.size-1)/(groupRegions*regionSize)+1)
 	if f.used.CompareAndSwap(nil, &u) {
 		time.AfterFunc(usageLife, func() { f.used.Store(nil) })
 	}
@@ -49,7 +60,7 @@ func (f *File) usage() usage {
 
 // blocks returns the bits of the stretch at start.
 func (u usage) blocks(start int64) *atomic.Uint64 {
-	return &u[start/regionSize].cached[start%regionSize/vfs.CacheStretch]
+	return &u.region(start / regionSize).cached[start%regionSize/vfs.CacheStretch]
 }
 
 // mask returns which of the 64 units that begin at start have bytes of [from, to).
@@ -133,6 +144,7 @@ func (f *File) Load(pos, n, end int64) {
 			continue
 		}
 		f.cache.Await(from, to-from)
+		f.noteRead(from, to-from)
 		u.see(from, to)
 	}
 }
@@ -147,7 +159,7 @@ func (u usage) see(from, to int64) {
 // use notes that a reader wants [from, to), and reads ahead when that makes a region dense.
 func (f *File) use(u usage, from, to, end int64) {
 	for i := from / regionSize; i*regionSize < to; i++ {
-		r, parts := &u[i], mask(i*regionSize, partSize, from, to)
+		r, parts := u.region(i), mask(i*regionSize, partSize, from, to)
 		if parts&^r.used.Load() == 0 {
 			continue
 		}
@@ -161,12 +173,12 @@ func (f *File) use(u usage, from, to, end int64) {
 // single large message is no sequence: it has at most the rest of its own region read.
 func (f *File) readAhead(u usage, i, from, end int64) {
 	last := i
-	for before := i - 1; before >= 0 && last-i < aheadRegions && u[before].dense(); before-- {
+	for before := i - 1; before >= 0 && last-i < aheadRegions && u.region(before).dense(); before-- {
 		last++
 	}
 	for ; i <= last && i*regionSize < end; i++ {
 		lo, hi := max(from, i*regionSize), min((i+1)*regionSize, end)
-		if lo < hi && !u[i].requested.Swap(true) {
+		if lo < hi && !u.region(i).requested.Swap(true) {
 			f.request(u, lo, hi)
 		}
 	}

@@ -265,7 +265,7 @@ func (c *check) visit(h *entry.Header) error {
 	f := c.idx.Find(at)
 	if f != nil {
 		f.Touch(at-f.Start(), entry.UnitSize)
-		if u, ok := entry.ReadUnit(f.Bytes()[at-f.Start():]); ok && u == entry.UnitOf(h) {
+		if u, ok := entry.ReadUnit(f.BytesFrom(at-f.Start(), entry.UnitSize)); ok && u == entry.UnitOf(h) {
 			return nil
 		}
 	}

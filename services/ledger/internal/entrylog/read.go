@@ -63,7 +63,7 @@ func (l *Log) view(u entry.Unit, count, limit int64) (b []byte, n int, release f
 	if f == nil || !f.Acquire() {
 		return nil, 0, nil, ErrTruncating.With("index", u.Index)
 	}
-	all, size := f.Bytes()[u.Pos-f.Start():], int64(0)
+	all, size := f.BytesFrom(u.Pos-f.Start(), int64(u.Size)), int64(0)
 	mappedfile.Guard([]*mappedfile.File{f}, func() { size, n, err = sound(all, u, count, limit) })
 	if bad := f.Unreadable(u.Pos-f.Start(), max(size, int64(u.Size))); bad != nil {
 		err = bad
@@ -72,7 +72,7 @@ func (l *Log) view(u entry.Unit, count, limit int64) (b []byte, n int, release f
 		f.Release()
 		return nil, n, nil, ErrDamaged.With("index", u.Index+raft.Index(n)).With("offset", u.Pos+size).Wrap(err)
 	}
-	return all[:size:size], n, f.ReleaseFunc(), nil
+	return f.BytesFrom(u.Pos-f.Start(), size)[:size:size], n, f.ReleaseFunc(), nil
 }
 
 // sound returns how many entries of all are within count and limit, and their size. all begins with the entry that u
@@ -113,7 +113,7 @@ func (l *Log) unit(i raft.Index) (u entry.Unit, ok bool, err error) {
 	}
 	defer f.Release()
 	f.Touch(at-f.Start(), entry.UnitSize)
-	u, ok = entry.ReadUnit(f.Bytes()[at-f.Start():])
+	u, ok = entry.ReadUnit(f.BytesFrom(at-f.Start(), entry.UnitSize))
 	return u, ok && u.Index == i, nil
 }
 
@@ -171,7 +171,7 @@ func (l *Log) header(i raft.Index) (entry.Header, error) {
 	}
 	defer f.Release()
 	f.Touch(u.Pos-f.Start(), entry.HeaderSize)
-	h, err := entry.ReadHeader(f.Bytes()[u.Pos-f.Start():])
+	h, err := entry.ReadHeader(f.BytesFrom(u.Pos-f.Start(), entry.HeaderSize))
 	if err == nil && entry.UnitOf(&h) != u {
 		err = entry.ErrCorrupt.With("field", "index").With("got", h.Index)
 	}

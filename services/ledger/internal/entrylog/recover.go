@@ -84,7 +84,7 @@ func (n *opening) endsAt(p meta.Point) bool {
 	}
 	size := min(entry.HeaderSize, f.End()-p.Pos)
 	f.Touch(p.Pos-f.Start(), size)
-	return entry.Used(f.Bytes()[p.Pos-f.Start():][:size]) == 0 && f == n.data.Last()
+	return entry.Used(f.BytesFrom(p.Pos-f.Start(), size)[:size]) == 0 && f == n.data.Last()
 }
 
 // findBase sees that the files begin where the log does. A folder from which DLedger has removed files begins after the
@@ -222,7 +222,7 @@ func (w *unitWriter) visit(h *entry.Header) error {
 	at := int64(h.Index) * entry.UnitSize
 	if f := w.idx.Find(at); f != nil {
 		f.Touch(at-f.Start(), entry.UnitSize)
-		if string(f.Bytes()[at-f.Start():at-f.Start()+entry.UnitSize]) == string(w.want) {
+		if string(f.BytesFrom(at-f.Start(), entry.UnitSize)[:entry.UnitSize]) == string(w.want) {
 			return nil
 		}
 	}

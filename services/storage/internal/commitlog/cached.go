@@ -25,6 +25,6 @@ func (l *Log) CopyCached(to []byte, offset int64) bool {
 		return false
 	}
 	pos := offset - f.Start()
-	mappedfile.Guard([]*mappedfile.File{f}, func() { copy(to, f.Bytes()[pos:]) })
+	mappedfile.Guard([]*mappedfile.File{f}, func() { copy(to, f.BytesFrom(pos, n)) })
 	return f.Unreadable(pos, n) == nil
 }

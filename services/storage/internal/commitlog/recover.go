@@ -89,7 +89,7 @@ func (l *Log) CompleteEndFrom(known int64) (int64, error) {
 		return 0, ErrTruncating.With("offset", end).WithRetry(retryTruncating)
 	}
 	defer f.Release()
-	b, n := f.Bytes()[:end-f.Start()], 0
+	b, n := f.BytesFrom(0, end-f.Start())[:end-f.Start()], 0
 	mappedfile.Guard([]*mappedfile.File{f}, func() {
 		from := int(known - f.Start())
 		if from > 0 && from <= len(b) && recovery.CompleteRecords(b[from:], known) == len(b)-from {

@@ -17,7 +17,7 @@ func (l *Log) View(offset int64, limit int) (b []byte, release func(), err error
 	pos := offset - f.Start()
 	f.Load(pos, n, l.endIn(f))
 	f.Touch(pos, n)
-	return f.Bytes()[pos : pos+n : pos+n], f.ReleaseFunc(), nil
+	return f.BytesFrom(pos, n)[:n:n], f.ReleaseFunc(), nil
 }
 
 // Unreadable returns mappedfile.ErrUnreadable, with file and offset, when the disk could not read some of the n bytes from offset on

@@ -34,9 +34,10 @@ func FirstStamp(f *mappedfile.File) (int64, bool) {
 	var v record.View
 	ok := false
 	f.Load(0, record.BlankSize, 0)
-	f.Load(0, min(declaredSize(f, f.Start()), f.End()-f.Start(), 2*record.DefaultMaxBody), 0) // The size may be damaged.
+	size := min(declaredSize(f, f.Start()), f.End()-f.Start()) // It may be damaged.
+	f.Load(0, min(size, 2*record.DefaultMaxBody), 0)
 	mappedfile.Guard([]*mappedfile.File{f}, func() {
-		_, kind, err := record.CheckView(f.Bytes(), f.Start(), checks(), &v)
+		_, kind, err := record.CheckView(f.BytesFrom(0, size), f.Start(), checks(), &v)
 		ok = err == nil && kind == record.Record
 	})
 	return v.StoreTimestamp, ok
@@ -277,7 +278,7 @@ func Unreadable(f *mappedfile.File, end int64) int64 {
 // declaredSize returns the size in the header of a record at an offset. f must have room for a blank record there.
 func declaredSize(f *mappedfile.File, at int64) int64 {
 	f.Touch(at-f.Start(), record.BlankSize)
-	return int64(record.Claims(f.Bytes()[at-f.Start():]))
+	return int64(record.Claims(f.BytesFrom(at-f.Start(), record.BlankSize)))
 }
 
 // CompleteRecords returns how many bytes of b are complete records. b begins where a record does, at log offset at.
