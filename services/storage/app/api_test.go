@@ -57,6 +57,12 @@ func TestReadingAndAdministering(t *testing.T) {
 		if err != nil || len(list.GetQueues()) != 1 || list.GetQueues()[0].GetMaxQueueOffset() != 10 {
 			t.Errorf("queues: %v, %v", list, err)
 		}
+		for id, want := range map[int32]int{0: 0, 2: 0, 3: 1, 4: 0} {
+			one, err := msg.ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: "TopicTest", QueueId: &id})
+			if err != nil || len(one.GetQueues()) != want {
+				t.Errorf("queue %d: %v, %v", id, one, err)
+			}
+		}
 		found, err := msg.SearchOffset(ctx, &storagev1.SearchOffsetRequest{Topic: "TopicTest", QueueId: list.GetQueues()[0].GetQueueId(), StoreTimestamp: 1})
 		if err != nil || found.GetQueueOffset() != 0 || found.GetMaxQueueOffset() != 10 {
 			t.Errorf("search: %v, %v", found, err)

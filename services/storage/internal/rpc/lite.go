@@ -31,6 +31,10 @@ func (s *MessageServer) listPage(
 		return nil, errdefs.Invalid("lite_parent", "is set together with topic").WithRemedy("set only one of them")
 	case req.GetStoredBefore() < 0 || req.GetStoredBefore() > 0 && parent == "":
 		return nil, errdefs.Invalid("stored_before", "needs lite_parent, and a time after 1970")
+	case req.QueueId != nil && (topic == "" || req.GetQueueId() < 0):
+		return nil, errdefs.Invalid("queue_id", "needs a topic, and must not be negative")
+	case req.QueueId != nil:
+		return s.listOneQueue(who, topic, req.GetQueueId(), req.GetBelowOffset())
 	case parent != "":
 		err = who.Check(authz.See, rights.Topic(parent))
 	case topic != "" || !req.GetWithLite():
@@ -52,6 +56,19 @@ func (s *MessageServer) listPage(
 		l.After, l.Limit = some[len(some)-1].Topic, max(limit, defaultPage)
 	}
 	return queues[:min(len(queues), limit)], err
+}
+
+// listOneQueue returns a queue if it exists.
+func (s *MessageServer) listOneQueue(who *authz.Caller, topic string, id int32, below int64) ([]store.QueueInfo, error) {
+	var previous store.QueueInfo
+	if id > 0 {
+		previous = store.QueueInfo{Topic: topic, ID: id - 1}
+	}
+	next, err := s.listVisible(who, topic, previous, below, 1)
+	if len(next) == 0 || next[0].ID != id {
+		return nil, err
+	}
+	return next[:1], err
 }
 
 func queueOf(q store.QueueInfo) *storagev1.Queue {

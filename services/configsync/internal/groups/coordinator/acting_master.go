@@ -248,7 +248,7 @@ func (am *actingMaster) knowsGroup(name string) bool {
 
 // admitUnknownGroup decides whether a group starts by the default rule, although the master may have settings for it.
 func (am *actingMaster) admitUnknownGroup(ctx context.Context, group, topic string) error {
-	firsts, starts, err := am.firstAndStartOffsets(ctx, group, topic)
+	firsts, starts, err := am.firstAndStartOffsets(ctx, groupQueue{group, topic, allQueues})
 	switch {
 	case err != nil && !errors.Is(err, errNoTopic):
 		return err
@@ -274,7 +274,7 @@ func (am *actingMaster) newGroupNeedsMaster(group string, firsts, starts map[int
 // settings and a backlog if the node was away, so it gets all local messages.
 func (am *actingMaster) maxSafeStartOffset(ctx context.Context, q groupQueue) (int64, error) {
 	if !am.knowsGroup(q.group) && am.hasSeenNoMaster() {
-		firsts, err := am.startOffsets(ctx, q.topic, localFirst)
+		firsts, err := am.startOffsets(ctx, q.topic, q.id, localFirst)
 		return firsts[q.id], err
 	}
 	return am.firstOffsetSince(ctx, q, am.earliestUnseenStartTime(q.group, q.topic))

@@ -48,6 +48,11 @@ func (t *cappedOffsetTables) Offsets(topic, group string) []entry.QueueOffset {
 	return nil
 }
 
+// Offset implements Tables.
+func (t *cappedOffsetTables) Offset(topic, group string, queue int32) (entry.QueueOffset, bool) {
+	return t.offsets.Load().Offset(topic, group, queue)
+}
+
 // AllOffsets implements Tables.
 func (t *cappedOffsetTables) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	return table.NonInternalOffsets(t.offsets.Load().Ascend(from))

@@ -45,6 +45,7 @@ type Role interface {
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	Offsets(topic, group string) []entry.QueueOffset
+	Offset(topic, group string, queue int32) (entry.QueueOffset, bool)
 	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
 	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitCounts, error)
 	CommitAsActingMaster(ctx context.Context, epoch, expiries int64, cs []table.Commit) error
@@ -66,6 +67,7 @@ type Deletions interface {
 // Storage is the node's storage, see storageclient.Queues.
 type Storage interface {
 	ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
+	ListQueueBounds(ctx context.Context, topic string, id int32, below int64) (storageclient.BoundsByTopic, error)
 	EndsAtLogOffset(ctx context.Context, offset int64) (ends storageclient.BoundsByTopic, final bool, err error)
 	WatchBounds(ctx context.Context, epoch int64, changed func(ends storageclient.BoundsByTopic, more bool)) error
 	LogState(ctx context.Context) (storageclient.LogState, error)

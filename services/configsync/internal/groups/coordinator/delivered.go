@@ -43,7 +43,7 @@ func (s *session) queueEndAtLogOffset(ctx context.Context, q groupQueue, logEnd,
 	if logEnd <= 0 { // To List, 0 means the complete log.
 		return 0, nil
 	}
-	ends, err := s.opts.Storage.ListBounds(ctx, q.topic, logEnd)
+	ends, err := s.opts.Storage.ListQueueBounds(ctx, q.topic, q.id, logEnd)
 	final, deadline := !s.owner.isSoleCoordinator(), time.Now().Add(readableWait)
 	for err == nil && !final && ends.Max(q.topic, q.id) < wanted && time.Now().Before(deadline) {
 		if ends, final, err = s.opts.Storage.EndsAtLogOffset(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {

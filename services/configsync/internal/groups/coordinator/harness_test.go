@@ -289,6 +289,15 @@ func (r *rig) ListBounds(_ context.Context, _ string, below int64) (storageclien
 	return r.ends(cmp.Or(below, math.MaxInt64)), nil
 }
 
+func (r *rig) ListQueueBounds(
+	_ context.Context, topic string, id int32, below int64,
+) (storageclient.BoundsByTopic, error) {
+	if b, exists := r.ends(cmp.Or(below, math.MaxInt64))[topic][id]; exists {
+		return storageclient.BoundsByTopic{topic: {id: b}}, nil
+	}
+	return storageclient.BoundsByTopic{}, nil
+}
+
 func (r *rig) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.BoundsByTopic, bool, error) {
 	if r.slow > 0 {
 		<-time.After(r.slow)

@@ -38,7 +38,7 @@ func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.Qu
 		s.groupMeta.Losses.KnowsStartOffset(q.metaKey(), at.Offset != entry.NoOffset) {
 		return
 	}
-	firsts, err := s.startOffsets(ctx, q.topic, earliest)
+	firsts, err := s.startOffsets(ctx, q.topic, q.id, earliest)
 	if err != nil { // The consumer reads all the same, and its first commit shows where it began.
 		return
 	}

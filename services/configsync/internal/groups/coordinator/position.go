@@ -23,6 +23,9 @@ import (
 // Package position has the rules by which a classic consumer's position is judged. This file gathers the facts for
 // them, and says where a group without an offset begins.
 
+// backlogRecordLife is how long the record of a new group's skipped backlog also counts for its further first pulls.
+const backlogRecordLife = time.Second
+
 type positionResponse = configsyncv1.QueryPositionResponse
 
 // truncationState is what a session knows of other logs in which its classic consumers may have read.
@@ -96,7 +99,17 @@ func (s *session) initClassicOffsets(ctx context.Context, q groupQueue, report *
 // recordSkippedBacklog records the queues that a new group would not read from their start. Its first consumer has
 // chosen an offset in one queue only, and the others may come after its first commit. If this fails, they read all.
 func (s *session) recordSkippedBacklog(ctx context.Context, group, topic string) {
-	firsts, starts, err := s.firstAndStartOffsets(ctx, group, topic)
+	err := s.backlogRecords.Do(ctx, groupQueue{group, topic, allQueues}, func() (time.Duration, error) {
+		return backlogRecordLife, s.commitSkippedBacklog(ctx, group, topic)
+	})
+	if err != nil {
+		s.opts.Log.Debug("the history of a new group is not marked",
+			slog.String("group", group), slog.Any("error", err))
+	}
+}
+
+func (s *session) commitSkippedBacklog(ctx context.Context, group, topic string) error {
+	firsts, starts, err := s.firstAndStartOffsets(ctx, groupQueue{group, topic, allQueues})
 	var commits []table.Commit
 	for id, start := range starts {
 		skipped := table.SkippedBacklogEndKey(topic, group).NewCommit(id, start)
@@ -107,27 +120,23 @@ func (s *session) recordSkippedBacklog(ctx context.Context, group, topic string)
 	if len(commits) > 0 {
 		err = s.owner.commit(ctx, commits, false) // the group's first commit is saved with them, or later
 	}
-	if err != nil {
-		s.opts.Log.Debug("the history of a new group is not marked",
-			slog.String("group", group), slog.Any("error", err))
-	}
+	return err
 }
 
 // hasSkippedBacklog reports whether a queue that begins at first still has messages from before the group has started.
 func (s *session) hasSkippedBacklog(q groupQueue, first int64) bool {
 	q.topic, q.group = table.SkippedBacklogEndKey(q.topic, q.group).TopicAndGroup()
-	skipped, _ := s.groupOffset(q)
-	return skipped.Offset > first
+	skipped, exists := s.opts.Tables.Offset(q.topic, q.group, q.id)
+	return exists && skipped.Offset > first
 }
 
-// firstAndStartOffsets returns the first offsets of a topic's queues, and the offsets at which a new group would start.
-func (s *session) firstAndStartOffsets(
-	ctx context.Context, group, topic string,
-) (firsts, starts map[int32]int64, err error) {
-	if firsts, err = s.startOffsets(ctx, topic, earliest); err != nil || isRetryTopic(topic) { // no retry is skipped
+// firstAndStartOffsets returns the first offsets of a queue or of allQueues, and where a new group would start there.
+func (s *session) firstAndStartOffsets(ctx context.Context, q groupQueue) (firsts, starts map[int32]int64, err error) {
+	firsts, err = s.startOffsets(ctx, q.topic, q.id, earliest)
+	if err != nil || isRetryTopic(q.topic) { // no retry is skipped
 		return firsts, firsts, err
 	}
-	starts, err = s.startOffsets(ctx, topic, s.startPosition(group, 0))
+	starts, err = s.startOffsets(ctx, q.topic, q.id, s.startPosition(q.group, 0))
 	return firsts, starts, err
 }
 
@@ -135,6 +144,9 @@ func isRetryTopic(topic string) bool { return strings.HasPrefix(topic, rocketmq.
 
 // groupOffset returns a group's offset in a queue, and whether it has one in any queue of the topic.
 func (s *session) groupOffset(q groupQueue) (at entry.QueueOffset, started bool) {
+	if at, exists := s.opts.Tables.Offset(q.topic, q.group, q.id); exists && at.Offset != entry.NoOffset {
+		return at, true
+	}
 	at = entry.QueueOffset{Queue: q.id, Offset: entry.NoOffset}
 	for _, other := range s.opts.Tables.Offsets(q.topic, q.group) {
 		started = started || other.Offset != entry.NoOffset
@@ -148,12 +160,16 @@ func (s *session) groupOffset(q groupQueue) (at entry.QueueOffset, started bool)
 // fillStartPosition completes the position of a group that has no offset in the queue. With started, it has an offset
 // in another queue.
 func (s *session) fillStartPosition(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
-	firsts, starts, err := s.firstAndStartOffsets(ctx, q.group, q.topic)
+	asked := q
+	if !started && !s.owner.isSoleCoordinator() { // Whether a new group needs a master depends on all queues.
+		asked.id = allQueues
+	}
+	firsts, starts, err := s.firstAndStartOffsets(ctx, asked)
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return err
 	}
 	resp.FirstOffset = firsts[q.id]
-	resp.FirstOffsetUnknown, err = s.isFirstOffsetUnknown(ctx, q.topic, map[int32]int64{q.id: firsts[q.id]})
+	resp.FirstOffsetUnknown, err = s.isFirstOffsetUnknown(ctx, q.topic, q.id, map[int32]int64{q.id: firsts[q.id]})
 	if err != nil {
 		return err
 	}
@@ -287,7 +303,7 @@ func (s *session) loadConsumerState(
 		now.Saved.QueueEndAt[logOffset] = end
 	}
 	for _, logOffset := range now.NeededLogOffsets(report) {
-		ends, err := s.queueEndsAtLogOffset(ctx, q.topic, logOffset)
+		ends, err := s.queueEndsAtLogOffset(ctx, q, logOffset)
 		if err != nil {
 			return err
 		}
@@ -299,7 +315,7 @@ func (s *session) loadConsumerState(
 }
 
 func (s *session) queueEndsAtLogOffset(
-	ctx context.Context, topic string, logOffset int64,
+	ctx context.Context, q groupQueue, logOffset int64,
 ) (storageclient.BoundsByTopic, error) {
 	switch logOffset {
 	case 0: // To List, 0 means the complete log.
@@ -307,7 +323,7 @@ func (s *session) queueEndsAtLogOffset(
 	case s.truncations.last.LogOffset:
 		return s.queueEndsAtTruncation(ctx)
 	}
-	ends, err := s.opts.Storage.ListBounds(ctx, topic, logOffset)
+	ends, err := s.opts.Storage.ListQueueBounds(ctx, q.topic, q.id, logOffset)
 	if err != nil {
 		return nil, storageError(err)
 	}

@@ -53,6 +53,7 @@ type session struct {
 	selfCommitters selfCommitters
 	resendJournal  *resend.Journal
 	lite           liteShared
+	backlogRecords syncx.SharedWork[groupQueue] // The id of each key is allQueues.
 
 	mu          sync.RWMutex // guards the following
 	groups      map[string]*group

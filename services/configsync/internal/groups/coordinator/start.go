@@ -24,6 +24,8 @@ const (
 	localFirst = configsyncv1.StartPosition(-1)
 	// recentBytes is the size of the log's tail that stands for what RocketMQ takes to be in memory.
 	recentBytes = 4 << 30
+	// allQueues takes the place of a queue id where all queues of a topic are meant.
+	allQueues = -1
 )
 
 var errNoTopic = errdefs.New(errdefs.NotFound, "TOPIC_NOT_FOUND", "there is no such topic")
@@ -170,11 +172,23 @@ func (s *session) startPosition(group string, asked configsyncv1.StartPosition) 
 	return asked
 }
 
-// startOffsets returns the first offsets of a new group, by queue; queue 0 is always among them.
+// listBounds returns at least the bounds of a queue, or of allQueues. Classic consumers ask for each queue in turn, so
+// their questions must not cost a list of all queues.
+func (s *session) listBounds(
+	ctx context.Context, topic string, queue int32, below int64,
+) (storageclient.BoundsByTopic, error) {
+	if queue == allQueues {
+		return s.opts.Storage.ListBounds(ctx, topic, below)
+	}
+	return s.opts.Storage.ListQueueBounds(ctx, topic, queue, below)
+}
+
+// startOffsets returns the first offsets of a new group, by queue; queue 0 is always among them. They hold only for the
+// queue that was asked for, unless that is allQueues.
 func (s *session) startOffsets(
-	ctx context.Context, topic string, start configsyncv1.StartPosition,
+	ctx context.Context, topic string, queue int32, start configsyncv1.StartPosition,
 ) (map[int32]int64, error) {
-	ends, err := s.opts.Storage.ListBounds(ctx, topic, 0)
+	ends, err := s.listBounds(ctx, topic, queue, 0)
 	if err != nil {
 		return nil, storageError(err)
 	}
@@ -182,12 +196,14 @@ func (s *session) startOffsets(
 		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
 	}
 	var old storageclient.BoundsByTopic
-	log, err := s.opts.Storage.LogState(ctx)
-	if err == nil && log.ReadableOffset > recentBytes {
-		old, err = s.opts.Storage.ListBounds(ctx, topic, log.ReadableOffset-recentBytes)
-	}
-	if err != nil {
-		return nil, storageError(err)
+	if dependsOnAge := start != earliest && start != latest && start != localFirst; dependsOnAge {
+		log, err := s.opts.Storage.LogState(ctx)
+		if err == nil && log.ReadableOffset > recentBytes {
+			old, err = s.listBounds(ctx, topic, queue, log.ReadableOffset-recentBytes)
+		}
+		if err != nil {
+			return nil, storageError(err)
+		}
 	}
 	starts := map[int32]int64{0: 0}
 	for _, deleted := range s.opts.Deletions.EndsAtDeletion(topic) {
@@ -214,11 +230,11 @@ func (s *session) startOffsets(
 func (s *session) exactStartOffsets(
 	ctx context.Context, topic string, start configsyncv1.StartPosition,
 ) (map[int32]int64, error) {
-	starts, err := s.startOffsets(ctx, topic, start)
+	starts, err := s.startOffsets(ctx, topic, allQueues, start)
 	if err != nil || start != earliest {
 		return starts, err
 	}
-	unknown, err := s.isFirstOffsetUnknown(ctx, topic, starts)
+	unknown, err := s.isFirstOffsetUnknown(ctx, topic, allQueues, starts)
 	if unknown {
 		return nil, storageclient.ErrArchiveUnavailable.With("topic", topic)
 	}
@@ -226,8 +242,10 @@ func (s *session) exactStartOffsets(
 }
 
 // isFirstOffsetUnknown reports whether one of these first offsets may lie before the first message of the archive.
-func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts map[int32]int64) (bool, error) {
-	ends, err := s.opts.Storage.ListBounds(ctx, topic, 0)
+func (s *session) isFirstOffsetUnknown(
+	ctx context.Context, topic string, queue int32, firsts map[int32]int64,
+) (bool, error) {
+	ends, err := s.listBounds(ctx, topic, queue, 0)
 	if err != nil {
 		return false, storageError(err)
 	}
@@ -247,7 +265,7 @@ func (s *session) rewindStarts(
 	if local {
 		limit, search = localFirst, s.opts.Storage.LocalOffsetAtTime
 	}
-	firsts, err := s.startOffsets(ctx, topic, limit)
+	firsts, err := s.startOffsets(ctx, topic, allQueues, limit)
 	if err != nil {
 		return err
 	}
