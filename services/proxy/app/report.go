@@ -54,7 +54,7 @@ func (f *classicFront) reportTo(
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
 			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.ProxiesInClientRoutes(),
-			Networks: networksOf(env.Machine),
+			Networks: networksOf(env.Machine), SpreadsBrokerGroups: true,
 		}
 		for _, port := range slices.Concat(allPorts(main, f.ports), f.vip.listening()) {
 			access.Ports = append(access.Ports, &clusterv1.ClassicPort{Listen: port.Addr().String(), BrokerName: port.BrokerName})

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
@@ -36,19 +37,47 @@ type ChosenProxy struct {
 
 // ChooseProxy returns the proxy that serves a broker group to a client. The client reaches this proxy at address own.
 func (v *View) ChooseProxy(c Client, broker, own string) ChosenProxy {
-	best, bestRank := ChosenProxy{Address: own}, []uint64(nil)
+	best := v.bestProxies(c, broker, own)
+	if len(best) == 0 {
+		return ChosenProxy{Address: own}
+	}
+	if len(best) > 1 && len(v.self.GetRoutes()) > 1 && v.allSpreadBrokerGroups() {
+		id, isSpread := v.spreadOf(c)[broker]
+		if i := slices.IndexFunc(best, func(p candidate) bool { return p.ProxyID == id }); isSpread && i >= 0 {
+			return best[i].ChosenProxy
+		}
+	}
+	return best[0].ChosenProxy
+}
+
+// candidate is a proxy with its rendezvous hash for a client.
+type candidate struct {
+	ChosenProxy
+	draw uint64
+}
+
+// bestProxies returns the proxies with the highest rank that a client can use, the one with the highest draw first.
+func (v *View) bestProxies(c Client, broker, own string) (best []candidate) {
+	var bestRank []uint64
+	consider := func(p *proxy, as ChosenProxy) {
+		rank := v.rank(p, broker)
+		if slices.Compare(rank, bestRank) > 0 {
+			best, bestRank = best[:0], rank
+		}
+		if slices.Equal(rank, bestRank) {
+			draw := sha256.Sum256(append(c.RemoteIP.AsSlice(), as.Address...))
+			best = append(best, candidate{as, binary.BigEndian.Uint64(draw[:])})
+		}
+	}
 	if takesClients(v.self.Proxy) && !v.self.isAtStandbySite {
-		bestRank = v.rankForClient(v.self, c, broker, own)
+		consider(v.self, ChosenProxy{Address: own})
 	}
 	for _, p := range v.eligibleProxies {
-		addr := v.addressForClient(p, c, broker)
-		if addr == "" || addr == own {
-			continue
-		}
-		if rank := v.rankForClient(p, c, broker, addr); slices.Compare(rank, bestRank) > 0 {
-			best, bestRank = ChosenProxy{Address: addr, ProxyID: proxyID(p.Proxy)}, rank
+		if addr := v.addressForClient(p, c, broker); addr != "" && addr != own {
+			consider(p, ChosenProxy{Address: addr, ProxyID: proxyID(p.Proxy)})
 		}
 	}
+	slices.SortStableFunc(best, func(a, b candidate) int { return cmp.Compare(b.draw, a.draw) })
 	return best
 }
 
@@ -68,15 +97,10 @@ func (v *View) ProxyOfSilentMaster(c Client, broker string) (_ ChosenProxy, foun
 	return ChosenProxy{Address: addr, ProxyID: proxyID(last.Proxy)}, addr != ""
 }
 
-// rankForClient orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it
+// rank says how well a proxy suits a broker group. A proxy with other settings might refuse what this one serves, so it
 // gets the client only if this one takes no clients.
-func (v *View) rankForClient(p *proxy, c Client, broker, addr string) []uint64 {
-	draw := sha256.Sum256(append(c.RemoteIP.AsSlice(), addr...))
-	return []uint64{
-		oneIf(p.GetClassic().GetSettings() == v.self.GetClassic().GetSettings()),
-		p.masterRank(broker),
-		binary.BigEndian.Uint64(draw[:]),
-	}
+func (v *View) rank(p *proxy, broker string) []uint64 {
+	return []uint64{oneIf(p.GetClassic().GetSettings() == v.self.GetClassic().GetSettings()), p.masterRank(broker)}
 }
 
 // masterRank is 0 unless the proxy reports that it is beside the master. A lost master's last report still says so

@@ -3,6 +3,7 @@ package peers
 import (
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
@@ -25,6 +26,8 @@ type View struct {
 	silentProxies []*proxy
 	// awaitsStartingProxy says that no other proxy takes clients, but that one may be ready in a moment.
 	awaitsStartingProxy bool
+	// spreads has the results of spreadOf by Client, as a route needs one for each of its broker groups.
+	spreads sync.Map
 }
 
 // proxy is a report with its addresses parsed, and with what follows from the other reports.
