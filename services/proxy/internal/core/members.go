@@ -20,13 +20,22 @@ const memberTimeout = time.Second
 // heartbeatTopics is how many subscriptions a coordinator takes in one heartbeat.
 const heartbeatTopics = 1024
 
-// Everywhere calls f for all broker groups at once, and returns the failures, which are only worth a log line.
+// Everywhere calls f for all broker groups at once, and returns the failures, which are only worth a log line. It
+// does not wait for a silent broker group.
 func (c *Core) Everywhere(ctx context.Context, f func(context.Context, *route.Broker) error) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	errs := make([]error, len(c.Brokers()))
 	var all sync.WaitGroup
 	for i, b := range c.Brokers() {
+		if c.SilentWhileOthersAnswer(b) {
+			go func() {
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), memberTimeout)
+				defer cancel()
+				_ = f(ctx, b) // The polls report the outage.
+			}()
+			continue
+		}
 		all.Go(func() {
 			if err := f(ctx, b); err != nil && !errors.Is(err, context.Canceled) {
 				errs[i] = fmt.Errorf("%s: %w", b.Name, err)

@@ -3,6 +3,8 @@ package grpcv2
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -46,14 +48,15 @@ func (s *Server) acknowledge(
 			annotate(spans[i], req.GetTopic(), "")
 		}
 	}
-	for b := range handles {
+	route.DoAll(slices.Collect(maps.Keys(handles)), func(b *route.Broker) error {
 		for n, err := range b.DataPath.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
 			i := places[b][n]
 			results[i].Status = statusOf(s.forgive(ctx, "AckMessage", receipts[i], err))
 			endSpan(spans[i], results[i].GetStatus())
 			s.core.Acknowledged.Add(instrument.OneIf(err == nil))
 		}
-	}
+		return nil
+	})
 	return results
 }
 

@@ -31,6 +31,21 @@ func DoAll[B any](brokers []B, do func(B) error) []error {
 	return errs
 }
 
+// askAhead is AskAll for a caller that may not need all results. Each returned function waits for one of them.
+func askAhead[T any](brokers []*Broker, ask func(*Broker) (T, error)) (results []func() (T, error)) {
+	for _, b := range brokers {
+		var result T
+		var err error
+		var call sync.WaitGroup
+		call.Go(func() { result, err = ask(b) })
+		results = append(results, func() (T, error) {
+			call.Wait()
+			return result, err
+		})
+	}
+	return results
+}
+
 // brokerTopic is one broker group's entry of a topic, with the permissions that an operator has taken from that group.
 type brokerTopic struct {
 	cached[config.Topic]
@@ -59,16 +74,24 @@ func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness
 // findTopicEntries returns the entries of a topic in all broker groups. The arguments are as for Cluster.findTopicAt.
 func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredFreshness, only *Broker) []brokerTopic {
 	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) {
-		return b.findTopic(ctx, name, c.freshnessGivenTarget(b, f, only)), nil
+		return b.findTopic(ctx, name, c.topicFreshnessAt(b, name, f, only)), nil
 	})
 	return all
 }
 
-// freshnessGivenTarget is like requiredFreshnessAt, for a request that only one broker group will serve. Such a request
-// does not wait for another broker group that has answered before.
-func (c *Cluster) freshnessGivenTarget(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
-	if f = c.requiredFreshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
+// topicFreshnessAt is like requiredFreshnessAt, and also resolves freshIfNear. A request that only one broker group will
+// serve does not wait for another broker group that has answered before.
+func (c *Cluster) topicFreshnessAt(b *Broker, topic string, f requiredFreshness, only *Broker) requiredFreshness {
+	if only == b && !b.Down() {
+		return f
+	}
+	switch f = c.requiredFreshnessAt(b, f); {
+	case f == recentlyCached && only != nil && only != b && only.Up():
 		return cachedOrFirstLookup
+	case (f == recentlyCached || f == freshIfNear) && c.isFarAndUnchanged(b, topic):
+		return cachedOnly
+	case f == freshIfNear:
+		return freshIfQuick
 	}
 	return f
 }

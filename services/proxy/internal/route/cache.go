@@ -28,10 +28,13 @@ const (
 var errNoAnswer = errdefs.New(errdefs.Unavailable, "TABLES_UNKNOWN", "config sync has not answered").
 	WithRemedy("check `configsyncs` of the proxy and `tandemctl config status`")
 
+// fetchFunc looks a name up in a table.
+type fetchFunc[E any] func(ctx context.Context, name string) (*E, error)
+
 // cache holds the topics, or the consumer groups, that were looked up in one broker group.
 type cache[E any] struct {
 	// fetch may return an entry together with errStale. The cache takes it only for lack of a better one.
-	fetch           func(ctx context.Context, name string) (*E, error)
+	fetch           fetchFunc[E]
 	runInBackground func(func(context.Context))
 
 	changeCount atomic.Uint64 // It counts the lookups that have changed a cached value.
@@ -107,10 +110,13 @@ func sameEntry(a, b any) bool {
 }
 
 // hasValue reports whether the table had an entry at the last lookup.
-func (c *cache[E]) hasValue(name string) bool {
+func (c *cache[E]) hasValue(name string) bool { return c.peek(name).value != nil }
+
+// peek returns what is known of a name, and starts no lookup.
+func (c *cache[E]) peek(name string) cached[E] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.entries[name].value != nil
+	return c.entries[name]
 }
 
 // awaitLookup returns the entry once its lookup has ended or has timed out, or ctx has ended.
@@ -120,9 +126,7 @@ func (c *cache[E]) awaitLookup(ctx context.Context, name string, l *lookup, time
 	case <-time.After(time.Until(l.began.Add(timeout))):
 	case <-ctx.Done():
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.entries[name]
+	return c.peek(name)
 }
 
 // requiredFreshness says how current a cached entry must be for a caller.
@@ -134,6 +138,7 @@ const (
 	alwaysFresh                                  // The caller awaits a new lookup, however long it takes.
 	cachedOnly                                   // The cached entry serves, however old it is.
 	cachedOrFirstLookup                          // Any cached entry serves, but the first lookup of a name is awaited.
+	freshIfNear                                  // It is freshIfQuick, unless the group is far and unchanged.
 )
 
 // get returns the entry, nil if the table has none, and an error if that is not known.
@@ -150,7 +155,7 @@ func (c *cache[E]) getWithState(ctx context.Context, name string, f requiredFres
 		maxAge = refreshAge
 	case alwaysFresh:
 		timeout = lookupTimeout
-	case freshIfQuick:
+	case freshIfQuick, freshIfNear:
 	}
 	e := c.peekAndStartRefresh(name, now, maxAge)
 	if l := e.runningLookup; e.mustWait(f, now) {

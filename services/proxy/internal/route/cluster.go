@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // avoidAfterFailure is how long a broker group that has failed a send is avoided, if another one can serve.
@@ -68,12 +69,15 @@ type Broker struct {
 	configSync        *config.Client
 	topicCache        cache[config.Topic]
 	topicsVersion     atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
+	topicsHistory     versionHistory
 	groupCache        cache[config.Group]
 	consumeStartTimes sync.Map // It has a cachedStartTime for each groupTopic that has started here.
+	startAlignments   syncx.SharedWork[groupTopic]
 
 	Addresses            Addresses
 	roster               *roster.Roster // It knows which listed nodes really belong to the broker group.
 	health               health
+	responsiveness       responsiveness
 	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
 	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
 	liteLookupTimedOutAt sync.Map                  // It has, by address, when a lookup of a lite topic last timed out.
@@ -107,10 +111,11 @@ func (b *Broker) LongOutageEndedAt() time.Time {
 	return *cmp.Or(b.health.longOutageEndedAt.Load(), &time.Time{})
 }
 
-// CanServeReceives reports whether the group is up or has an acting master, and no receive has lately met an outage.
+// CanServeReceives reports whether the group answers or has an acting master, and no receive has lately met an outage.
 func (b *Broker) CanServeReceives() bool {
 	at := b.receiveFailedAt.Load()
-	return (b.Up() || b.health.hasActingMaster.Load()) && (at == nil || time.Since(*at) >= avoidAfterFailure)
+	serves := b.Up() && !b.Silent() || b.health.hasActingMaster.Load()
+	return serves && (at == nil || time.Since(*at) >= avoidAfterFailure)
 }
 
 // RecordReceiveFailure records that a receive has met an outage, so that receives avoid the broker group for a while.
@@ -127,6 +132,7 @@ type Cluster struct {
 	masterClock         atomic.Pointer[clockReading]
 	liteHomes           homeCache
 	liteParents         liteParents
+	oldMessageMarks     syncx.SharedWork[groupTopic]
 	reroutedSends       metric.Int64Counter
 	divertedOneWaySends metric.Int64Counter
 
@@ -216,10 +222,10 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 			Appender:      node.NewAppender(c.opts.Network, storage),
 			ConsumeClient: node.NewConsumeClient(c.opts.Network, groups),
 		},
-		groupCache: cache[config.Group]{fetch: tables.Groups().Get, runInBackground: c.runInBackground},
 	}
 	b.health.storageBeats, b.health.configSyncBeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
-	b.topicCache.fetch, b.topicCache.runInBackground = b.fetchTopic, c.runInBackground
+	b.topicCache.fetch, b.topicCache.runInBackground = observed(&b.responsiveness, b.fetchTopic), c.runInBackground
+	b.groupCache.fetch, b.groupCache.runInBackground = observed(&b.responsiveness, tables.Groups().Get), c.runInBackground
 	return b, nil
 }
 

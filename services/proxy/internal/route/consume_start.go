@@ -34,6 +34,23 @@ func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, gro
 	return err
 }
 
+// AlignClassicStart is AlignConsumeStart for a classic consumer, which asks for each of its queues in turn.
+func (c *Cluster) AlignClassicStart(ctx context.Context, b *Broker, t Topic, group string) error {
+	return b.startAlignments.Do(ctx, groupTopic{group, t.Name},
+		forAllQueues(func() error { return c.AlignConsumeStart(ctx, b, t, group) }))
+}
+
+// forAllQueues makes work that asks all broker groups count for a consumer's next queues too. It is valid for just so
+// long that it takes a small part of the consumer's start.
+func forAllQueues(work func() error) func() (time.Duration, error) {
+	const validityFactor, maxValidity = 10, 2 * time.Second
+	return func() (time.Duration, error) {
+		began := time.Now()
+		err := work()
+		return min(validityFactor*time.Since(began), maxValidity), err
+	}
+}
+
 // cachedStartTime is when a consumer group has started in a topic at a broker group, and when that was asked.
 type cachedStartTime struct{ startedAt, askedAt time.Time }
 
@@ -74,15 +91,19 @@ func (c *Cluster) MarkOldMessagesForNewGroup(ctx context.Context, b *Broker, top
 	if kept, known := b.cachedStartTime(key); known && kept.isCurrent() {
 		return nil
 	}
-	t, err := c.Topic(ctx, topic)
+	t, err := c.TopicAt(ctx, b, topic)
 	if err != nil || len(t.QueueDatas) < 2 {
 		return err
 	}
-	_, started, err := b.consumeStartTime(ctx, key)
-	if !started && err == nil {
-		_, started, err = c.earliestStartElsewhere(ctx, b, t, group)
+	if _, started, err := b.consumeStartTime(ctx, key); started || err != nil {
+		return err
 	}
-	if started || err != nil {
+	return c.oldMessageMarks.Do(ctx, key, forAllQueues(func() error { return c.markOldMessages(ctx, b, t, group) }))
+}
+
+// markOldMessages has all broker groups but b record their old messages, unless the consumer group has started there.
+func (c *Cluster) markOldMessages(ctx context.Context, b *Broker, t Topic, group string) error {
+	if _, started, err := c.earliestStartElsewhere(ctx, b, t, group); started || err != nil {
 		return err
 	}
 	return errors.Join(DoAll(t.QueueDatas, func(other QueueData) error {
@@ -90,11 +111,11 @@ func (c *Cluster) MarkOldMessagesForNewGroup(ctx context.Context, b *Broker, top
 			return nil
 		}
 		// The group's consume.from says what is old.
-		if _, err := c.EnsureGroupAt(ctx, other.Broker, group); err != nil {
+		if _, err := c.EnsureClassicGroupAt(ctx, other.Broker, group); err != nil {
 			return err
 		}
 		// A coordinator records the old messages when it checks the first position of a group.
-		_, err := other.Coordinator.CheckPosition(ctx, group, topic, 0, &configsyncv1.PositionClaim{Chosen: true})
+		_, err := other.Coordinator.CheckPosition(ctx, group, t.Name, 0, &configsyncv1.PositionClaim{Chosen: true})
 		return err
 	})...)
 }

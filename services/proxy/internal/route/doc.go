@@ -12,6 +12,9 @@
 // is ordered or has no other group (writable.go). The route of an ordered topic is complete in any outage (ordered.go),
 // and a slave that has been away does not shorten it (stale.go).
 //
+// Requests do not wait for a broker group that is silent, or far away with an unchanged table (responsiveness.go). The
+// caches forget deleted names (forget.go).
+//
 // Storages push their status, which also shows those without the topic table. Polls find the master and the config sync
 // node that leads, but make no call while all nodes confirm their roles in time (heartbeats.go). Listed nodes of
 // another broker group are never used.

@@ -74,6 +74,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	if len(c.brokers) > 1 {
 		all.Go(func() { c.keepQueueCountsCopied(ctx) })
 	}
+	all.Go(func() { c.keepForgettingDeletedNames(ctx) })
 	all.Wait()
 	return nil
 }
@@ -141,6 +142,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 func (c *Cluster) pollConfigLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 	each := func(ctx context.Context, _ string, err error) {
 		if err == nil {
+			b.responsiveness.endSilence()
 			_ = b.Coordinator.OfferReports(ctx) // The next poll tries again.
 		}
 		hasActingMaster := err != nil && b.Coordinator.HasStandIn(ctx)
@@ -149,8 +151,14 @@ func (c *Cluster) pollConfigLeader(ctx context.Context, b *Broker, log *slog.Log
 			c.everReachedMaster.Store(true)
 		}
 	}
+	find := func(ctx context.Context) (string, error) {
+		if len(c.brokers) > 1 {
+			b.probeTables()
+		}
+		return b.configSync.FindMaster(ctx)
+	}
 	var failure loglevel.FailureTracker
-	b.pollForLeader(ctx, b.health.configSyncBeats, b.configSync.FindMaster, each, func(leader string, err error) {
+	b.pollForLeader(ctx, b.health.configSyncBeats, find, each, func(leader string, err error) {
 		b.health.leaderless.Store(err != nil)
 		b.health.hasConfigLeader.Store(err == nil)
 		if err != nil {

@@ -153,7 +153,7 @@ func (c *Cluster) topicTableVersions(ctx context.Context) []*config.Version {
 		if !b.health.hasConfigLeader.Load() {
 			return nil, nil
 		}
-		return b.configSync.Topics().Version(ctx)
+		return b.fetchTopicsVersion(ctx)
 	})
 	return all
 }

@@ -171,12 +171,13 @@ func healthiestQueueDatas(all []QueueData) []QueueData {
 	return best
 }
 
-// healthRank is 0 without a master, 1 shortly after a failed send, else 2.
+// healthRank is 0 without a master, 1 shortly after a failed send or while the polls have yet to judge a silence,
+// else 2.
 func (b *Broker) healthRank() int {
 	switch at := b.sendFailedAt.Load(); {
 	case !b.Up():
 		return 0
-	case at != nil && time.Since(*at) < avoidAfterFailure:
+	case at != nil && time.Since(*at) < avoidAfterFailure, b.Silent() && !b.LacksConfigLeader():
 		return 1
 	}
 	return 2

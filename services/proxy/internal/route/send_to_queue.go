@@ -44,6 +44,17 @@ func (c *Cluster) CurrentTopic(ctx context.Context, name string) (Topic, error) 
 	return c.findTopic(ctx, name, freshIfQuick)
 }
 
+// TopicForClassicRoute is like CurrentTopic, but what it has from a far broker group may be a moment old.
+func (c *Cluster) TopicForClassicRoute(ctx context.Context, name string) (Topic, error) {
+	return c.findTopic(ctx, name, freshIfNear)
+}
+
+// IsMissingAt reports whether a broker group has just answered that it lacks the topic.
+func (t Topic) IsMissingAt(b *Broker) bool {
+	_, there := t.QueuesAt(b)
+	return !there && !slices.Contains(t.unansweredBrokers, b)
+}
+
 // EnsureTopic creates a topic for all types of messages in a broker group, unless it is there.
 func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) error {
 	if t, _ := b.topicCache.get(ctx, name, recentlyCached); t != nil { // An outage shows at the creation.

@@ -22,6 +22,7 @@ func (b *Broker) fetchTopic(ctx context.Context, name string) (*config.Topic, er
 		return nil, err
 	case !found.Copy && found.Version != nil:
 		b.topicsVersion.Store(found.Version)
+		b.topicsHistory.observe(found.Version)
 	case found.Copy && isSlaveAnswerStale(found, b.topicsVersion.Load(), b.topicCache.hasValue(name)):
 		return found.Topic, errStale
 	}

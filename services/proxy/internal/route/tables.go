@@ -102,7 +102,7 @@ func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, e
 
 // TopicForRoute returns a topic as CompleteOrderedRoute does, and creates it if the options say so and the caller in ctx may.
 func (c *Cluster) TopicForRoute(ctx context.Context, name string) (Topic, error) {
-	t, err := c.findOrCreateTopic(ctx, name, freshIfQuick)
+	t, err := c.findOrCreateTopic(ctx, name, freshIfNear)
 	if err != nil {
 		return t, err
 	}
@@ -154,6 +154,16 @@ func isRetryOrDLQ(topic string) bool {
 }
 
 func (c *Cluster) findTopic(ctx context.Context, name string, f requiredFreshness) (Topic, error) {
+	maySkipFarGroups := f == freshIfNear &&
+		slices.ContainsFunc(c.brokers, func(b *Broker) bool { return c.isFarAndUnchanged(b, name) })
+	if maySkipFarGroups {
+		if t, err := c.findTopicAt(ctx, name, f, nil); !c.needsFarGroups(t) {
+			return t, err
+		}
+	}
+	if f == freshIfNear {
+		f = freshIfQuick
+	}
 	return c.findTopicAt(ctx, name, f, nil)
 }
 
@@ -163,7 +173,7 @@ func (c *Cluster) findTopicAt(ctx context.Context, name string, f requiredFreshn
 	var unknown []error       // It has an entry for each of t.unanswered.
 	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
 	for i, b := range c.brokers {
-		e, ok := b.findCachedTopic(name, c.freshnessGivenTarget(b, f, only))
+		e, ok := b.findCachedTopic(name, c.topicFreshnessAt(b, name, f, only))
 		if !ok && awaited == nil {
 			awaited = c.findTopicEntries(ctx, name, f, only)
 		}
@@ -199,7 +209,7 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error
 	for _, b := range c.brokers {
-		e, ok := b.findCachedTopic(name, c.freshnessGivenTarget(b, recentlyCached, only))
+		e, ok := b.findCachedTopic(name, c.topicFreshnessAt(b, name, recentlyCached, only))
 		if !ok {
 			return Topic{}, false
 		}
@@ -227,15 +237,6 @@ func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []erro
 	return unknown
 }
 
-// requiredFreshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down
-// while others serve.
-func (c *Cluster) requiredFreshnessAt(b *Broker, f requiredFreshness) requiredFreshness {
-	if f != alwaysFresh && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
-		return cachedOnly
-	}
-	return f
-}
-
 func messageTypeOf(t *config.Topic) string {
 	if isRetryOrDLQ(t.GetName()) {
 		return Mixed
@@ -249,14 +250,15 @@ func (c *Cluster) ConsumerGroup(ctx context.Context, name string) (*config.Group
 	var unknown error
 	for _, f := range []requiredFreshness{freshIfQuick, alwaysFresh} {
 		unknown = nil
-		groups, errs := AskAll(c.brokers, func(b *Broker) (*config.Group, error) {
+		answers := askAhead(c.brokers, func(b *Broker) (*config.Group, error) {
 			return b.groupCache.get(ctx, name, c.requiredFreshnessAt(b, f))
 		})
 		for i, b := range c.brokers {
-			if groups[i] != nil {
-				return groups[i], nil
+			group, err := answers[i]()
+			if group != nil {
+				return group, nil
 			}
-			if err := errs[i]; err != nil { // The consumer group may be an ordered one there.
+			if err != nil { // The consumer group may be an ordered one there.
 				unknown = errdefs.As(err).With("broker", b.Name).With("group", name).
 					WithRemedy("start config sync there, or create the group in a broker group that is up")
 			}
@@ -293,6 +295,16 @@ func (b *Broker) mayKnowGroup(ctx context.Context, group, topic string) bool {
 // settings that it has in another broker group, so that it is ordered in all of them or in none.
 func (c *Cluster) EnsureGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
 	return c.ensureGroupAt(ctx, b, name, true)
+}
+
+// EnsureClassicGroupAt is EnsureGroupAt for classic consumers, whose order does not depend on the settings. While only
+// a broker group that does not answer could have the consumer group, it returns nil and creates nothing.
+func (c *Cluster) EnsureClassicGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
+	group, err := c.EnsureGroupAt(ctx, b, name)
+	if here := b.groupCache.peek(name); errors.Is(err, errNoAnswer) && c.opts.AutoCreateGroups && here.fresh() {
+		return here.value, nil
+	}
+	return group, err
 }
 
 // GetOrCopyGroupAt is EnsureGroupAt for a consumer that cannot use a group with the default settings. It returns nil if
