@@ -130,6 +130,29 @@ func (s *Server) ReachableBrokers() []*Broker {
 	return s.brokers
 }
 
+// relayBroker returns the broker group whose coordinator passes questions on to the other proxies.
+func (s *Server) relayBroker() *Broker {
+	brokers := silentLast(s.ReachableBrokers())
+	return brokers[max(0, slices.IndexFunc(brokers, (*Broker).Prompt))]
+}
+
+// silentLast orders broker groups for a question that any coordinator can answer. The stream to a frozen coordinator
+// stays open for a long time. The caller must not change the result.
+func silentLast(brokers []*Broker) []*Broker {
+	if len(brokers) < 2 || !slices.ContainsFunc(brokers, (*Broker).Silent) {
+		return brokers
+	}
+	var answering, silent []*Broker
+	for _, b := range brokers {
+		if b.Silent() {
+			silent = append(silent, b)
+		} else {
+			answering = append(answering, b)
+		}
+	}
+	return append(answering, silent...)
+}
+
 // Brokers returns all broker groups.
 func (s *Server) Brokers() []*Broker { return s.brokers }
 

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
@@ -38,7 +37,10 @@ type Broker struct {
 	committer                *offsetCommitter
 	queueEnds                queueEnds
 	closedConnProgress       closedConnProgress
-	backlogWindow            *semaphore.Weighted
+
+	backlogWindow, liveWorkers, laggingWorkers *budgetShare
+	// requestBytes is the memory of the connections at the group's port, and readBytes is the memory of its reads.
+	requestBytes, readBytes atomic.Int64
 
 	firstClassicUse     *syncx.Event
 	reportWakeup        syncx.Wakeup // wakes reportToCoordinator when there is something to report
@@ -49,7 +51,7 @@ type Broker struct {
 
 func newBroker(s *Server, routed *route.Broker) *Broker {
 	b := &Broker{
-		Broker: routed, server: s, firstClassicUse: syncx.NewEvent(), backlogWindow: semaphore.NewWeighted(backlogWindow),
+		Broker: routed, server: s, firstClassicUse: syncx.NewEvent(),
 		reportWakeup: syncx.NewWakeup(), notesToOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
 	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues =

@@ -157,7 +157,7 @@ func (s *Server) forwardToClient(ctx context.Context, id string, question relaye
 	if c := s.recipientConn(id, question.Command); c != nil {
 		return c.askClient(ctx, id, question)
 	}
-	answers, done, err := s.ReachableBrokers()[0].askOtherProxies(ctx, id, question)
+	answers, done, err := s.relayBroker().askOtherProxies(ctx, id, question)
 	defer done()
 	if err != nil {
 		return relayedFrame{}, err
@@ -324,7 +324,7 @@ func (b *Broker) answerOtherProxy(question *frame.Command, found any) {
 // Producers returns the clients of a producer group at all proxies. An empty name means all groups.
 func (s *Server) Producers(ctx context.Context, r *Request, group string) ([]ProducerInfo, error) {
 	question := &frame.Command{Code: r.Code, Fields: map[string]string{"producerGroup": group}}
-	answers, done, err := s.ReachableBrokers()[0].askOtherProxies(ctx, "", relayedFrame{Command: question})
+	answers, done, err := s.relayBroker().askOtherProxies(ctx, "", relayedFrame{Command: question})
 	defer done()
 	found := s.localProducers(group)
 	for over := time.After(producerQueryTimeout); err == nil; {

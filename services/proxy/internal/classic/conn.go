@@ -18,7 +18,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 const (
@@ -42,7 +41,7 @@ const (
 	maxUnsent         = 16 << 20
 )
 
-// parallelReads bounds the pulls of a connection that read at the storage at a time.
+// parallelReads bounds the pulls of a connection that read at the storage at a time. As many more may read backlogs.
 const parallelReads = 8
 
 // conn is the connection of a client. Its reader is the goroutine that calls run.
@@ -64,6 +63,7 @@ type conn struct {
 	sendBacklog      sendBacklog
 	authenticator    *access.Authenticator
 	storageReadSlots chan struct{}
+	backlogReadSlots chan struct{}
 	closed           chan struct{}
 	close            func()
 	writeStallTimer  *time.Timer // closes the connection if a write stalls
@@ -106,7 +106,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		onVIPPort: port.VIP,
 		id:        s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
 		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}),
-		sendBacklog: newSendBacklog(),
+		backlogReadSlots: make(chan struct{}, parallelReads), sendBacklog: newSendBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)
@@ -150,29 +150,6 @@ func addrOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// tryChargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection
-// gets a quarter of the budget, or room for one frame where that is more.
-func (c *conn) tryChargeMemory(n int) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	most := c.server.opts.MaxMemory
-	if n > 0 && c.requestBytes+int64(n) > max(most/4, 2*int64(c.server.opts.MaxBody)) {
-		return false
-	}
-	if n > 0 && c.server.usedMemory.Load()+int64(n) > most {
-		c.server.core.Limits.Reach(core.LimitRequests)
-		return false
-	}
-	c.forceChargeMemory(n)
-	return true
-}
-
-// forceChargeMemory adds n bytes to the connection's memory without checking a limit. It needs the lock.
-func (c *conn) forceChargeMemory(n int) {
-	c.requestBytes += int64(n)
-	c.server.usedMemory.Add(int64(n))
-}
-
 // run reads requests until the connection ends, and then forgets the client.
 func (c *conn) run() {
 	c.server.usedMemory.Add(connCost)
@@ -196,16 +173,21 @@ func (c *conn) run() {
 	c.reportFinalProgress()
 	c.server.forgetClient(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
-	if slices.ContainsFunc(c.server.brokers, func(b *Broker) bool { return !b.Up() }) {
+	lacksMaster := func(b *Broker) bool { return !b.Up() && (c.brokerOfPort == nil || c.brokerOfPort == b) }
+	if slices.ContainsFunc(c.server.brokers, lacksMaster) {
 		c.cancelTwoWaySends()
 	}
 	defer c.cancelTwoWaySends()
 	c.awaitCondition(nil, func() bool { return c.runningRequests == 0 && !c.writing })
 	c.server.forgetProducer(c) // A send may have registered the producer again meanwhile.
 	c.server.clients.remove(c)
+	for _, cursor := range c.cursorsOf(nil, "") {
+		cursor.detachQueueEnd()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.server.usedMemory.Add(-connCost - c.requestBytes)
+	c.forceChargeMemory(-int(c.requestBytes))
+	c.server.usedMemory.Add(-connCost)
 	c.server.core.Waiting.Give(c.parkedPullBytes)
 }
 

@@ -44,7 +44,7 @@ type cursor struct {
 	lastReadHadGzip atomic.Bool  // its last read had bodies to unpack
 	pendingPulls    atomic.Int32 // counts the unanswered pulls
 	checkLock       syncx.Lock   // held during a check, and while a commit lowers the offset
-	// expectedReadBytes is what its next read takes of the broker group's backlogWindow; 0 means that it is unknown.
+	// expectedReadBytes is what its next read takes of the backlogWindow; 0 means that it is unknown.
 	expectedReadBytes atomic.Int32
 
 	mu          sync.Mutex // guards the following fields; no other lock is taken under it
@@ -111,10 +111,16 @@ func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 	return all
 }
 
-// attachQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue,
-// and a queueEnd is kept for as long as the proxy runs.
+// attachQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue.
 func (c *cursor) attachQueueEnd() {
 	c.queueEndOnce.Do(func() { c.queueEnd = c.broker.queueEnds.getOrCreate(c.queue) })
+}
+
+// detachQueueEnd undoes attachQueueEnd, if that was called, when the connection and all its requests have ended.
+func (c *cursor) detachQueueEnd() {
+	if c.queueEnd != nil {
+		c.broker.queueEnds.release(c.queue)
+	}
 }
 
 // withPosition calls f under the cursor's lock.

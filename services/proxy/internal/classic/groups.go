@@ -316,7 +316,7 @@ func (g *group) isBlockedByGRPC() bool {
 
 // memberIDs returns the ids of a group's members, and a channel that is closed when they may have changed. It returns
 // none while the list may be incomplete, lacks the member that asks, or must not be used. All proxies ask the first
-// broker group that has a coordinator.
+// broker group whose coordinator answers.
 func (gs *groupRegistry) memberIDs(c *conn, name string) (ids []string, changed <-chan struct{}, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -329,7 +329,7 @@ func (gs *groupRegistry) memberIDs(c *conn, name string) (ids []string, changed 
 		return nil, nil, Refuse(NoPermission,
 			"the group %s is consumed by gRPC clients; classic ones get messages when the last of these has left", name)
 	}
-	for _, b := range gs.brokers {
+	for _, b := range silentLast(gs.brokers) {
 		if v := p.coordinatorViews[b]; v != nil && v.isStreamOpen && v.GetCertain() {
 			if p.member == nil || slices.Contains(v.GetClientIds(), p.member.GetClientId()) {
 				ids = v.GetClientIds()

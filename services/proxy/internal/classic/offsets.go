@@ -102,7 +102,7 @@ func (s *Server) fetchGroupPosition(
 	}
 	t, err := s.core.Topic(ctx, q.topic)
 	if err == nil {
-		err = s.core.AlignConsumeStart(ctx, b.Broker, t, q.group)
+		err = s.core.AlignClassicStart(ctx, b.Broker, t, q.group)
 	}
 	if err != nil && !errors.Is(err, route.ErrNoTopic) {
 		return nil, err

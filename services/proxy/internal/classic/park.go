@@ -19,8 +19,6 @@ const (
 	parkedCost, callerCost = 1 << 10, 768
 	// resumedAtOnce is how many pulls are resumed in each round of the scheduler's queue.
 	resumedAtOnce = 32
-	// memoryPause is the pause between two rounds of resumed pulls while the resumed pulls hold much memory.
-	memoryPause = 10 * time.Millisecond
 )
 
 var (
@@ -56,7 +54,8 @@ type parkState struct {
 	cursor        *cursor
 	pollDeadline  time.Time // when the long poll ends
 	wakeTimer     *time.Timer
-	chargedBytes  int // taken from the memory budget of parked pulls
+	refusal       error // ends the pull at its next step
+	chargedBytes  int   // taken from the memory budget of parked pulls
 }
 
 // wake makes the pull try to read again. The caller may hold any lock but the lock of wokenPulls.
@@ -83,13 +82,16 @@ func (p *pull) registerForWakeups() {
 
 // stopWaiting undoes registerForWakeups and prepareParking.
 func (p *pull) stopWaiting() {
-	if !p.passedChecks || p.longPollTime == 0 && p.wakeTimer == nil {
+	isRegistered := p.passedChecks && p.longPollTime > 0
+	if !isRegistered && p.chargedBytes == 0 {
 		return
 	}
 	if p.wakeTimer != nil {
 		p.wakeTimer.Stop()
 	}
-	p.broker.queueEnds.removeWaitingPull(p)
+	if isRegistered {
+		p.broker.queueEnds.removeWaitingPull(p)
+	}
 	c := p.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,6 +106,18 @@ func (p *pull) prepareParking(d time.Duration) error {
 		p.wakeTimer.Reset(d)
 		return errParked
 	}
+	if !p.chargeWaitingMemory() {
+		return errTooManyParked
+	}
+	p.wakeTimer = time.AfterFunc(d, p.wake)
+	return errParked
+}
+
+// chargeWaitingMemory reports whether the budget of parked pulls covers the pull. It then does so until stopWaiting.
+func (p *pull) chargeWaitingMemory() bool {
+	if p.chargedBytes > 0 {
+		return true
+	}
 	r, cost := p.request, parkedCost+len(p.group)+len(p.topic)
 	if p.subscription != nil {
 		cost += p.subscription.memorySize()
@@ -113,10 +127,10 @@ func (p *pull) prepareParking(d time.Duration) error {
 	}
 	if !p.conn.chargeParkedMemory(cost) {
 		p.conn.server.core.Limits.Reach(core.LimitWaiting)
-		return errTooManyParked
+		return false
 	}
-	p.chargedBytes, p.wakeTimer = cost, time.AfterFunc(d, p.wake)
-	return errParked
+	p.chargedBytes = cost
+	return true
 }
 
 // chargeParkedMemory takes n bytes from the budget of parked pulls if it can. One connection gets half at most.
@@ -131,38 +145,32 @@ func (c *conn) chargeParkedMemory(n int) bool {
 	return true
 }
 
-// parkOrHandOff passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has
-// held as a running request. Nothing of the pull may be used afterwards.
+// parkOrHandOff passes on a pull that has no answer yet, and gives back the memory that it has held as a running
+// request. Nothing of the pull may be used afterwards.
 func (c *conn) parkOrHandOff(p *pull, cost int) {
-	if p.handoffReason == errMustWait || p.handoffReason == errMustUnpack {
-		p.mustNotBlock, p.wakeRound = false, nil
-		c.server.runPullOnWorker(func() {
-			if c.serveRequest(p.request.requestType, p.request, cost) {
-				c.flushNonBlocking()
-			}
-		})
-		return
+	if cost > 0 {
+		c.tryChargeMemory(-cost)
 	}
-	if held := cost + p.request.reservedBytes; held > 0 {
-		c.tryChargeMemory(-held)
+	switch p.handoffReason {
+	case errMustWait:
+		p.continueOnWorker()
+	case errMustUnpack: // The memory of its read bounds these workers.
+		c.server.workers.run(p.serveBlocking)
+	default:
+		p.releaseFilterMemory()
+		if p.handoffReason != errSharesRead && !p.wakeState.CompareAndSwap(stateRunning, stateParked) {
+			c.server.wokenPulls.Add([]*pull{p})
+		}
+	}
+}
+
+// releaseFilterMemory is for a pull whose filter now counts in the budget of parked pulls.
+func (p *pull) releaseFilterMemory() {
+	if held := p.request.reservedBytes; held > 0 {
+		p.conn.tryChargeMemory(-held)
 		p.request.reservedBytes = 0
 	}
-	if p.handoffReason != errSharesRead && !p.wakeState.CompareAndSwap(stateRunning, stateParked) {
-		c.server.wokenPulls.Add([]*pull{p})
-	}
 }
-
-// runPullOnWorker gives the work on a pull to a worker, and counts the worker's stack.
-func (s *Server) runPullOnWorker(work func()) {
-	s.workerPullBytes.Add(requestCost)
-	s.workers.run(func() {
-		work()
-		s.workerPullBytes.Add(-requestCost)
-	})
-}
-
-// isResumeThrottled reports whether resumed pulls hold so much memory that further pulls must be resumed slowly.
-func (s *Server) isResumeThrottled() bool { return s.workerPullBytes.Load() > s.opts.MaxMemory/4 }
 
 // wakePulls makes the parked pulls of the connection try to read again.
 func (c *conn) wakePulls() {
@@ -173,8 +181,8 @@ func (c *conn) wakePulls() {
 	}
 }
 
-// wokenPullQueue holds the pulls that were woken while parked. One message may wake thousands, and they must take
-// neither all CPU nor the memory of sends at once.
+// wokenPullQueue holds the pulls that were woken while parked. One message may wake thousands, and they must not take
+// all CPU at once.
 type wokenPullQueue struct {
 	suspend.Queue[[]*pull]
 
@@ -190,13 +198,7 @@ func (w *wokenPullQueue) setUp(s *Server) {
 		}
 		return len(pulls)
 	}
-	w.Pause = func() {
-		if s.isResumeThrottled() {
-			<-time.After(memoryPause)
-		} else {
-			runtime.Gosched()
-		}
-	}
+	w.Pause = runtime.Gosched
 }
 
 // tryResumeOnWorker gives a large round to a worker, as long as rounds take less than half of the processors.
@@ -215,9 +217,6 @@ func (w *wokenPullQueue) tryResumeOnWorker(s *Server, pulls []*pull) bool {
 // resumeWoken carries out the first round of woken pulls on the caller's goroutine, and queues the others.
 func (s *Server) resumeWoken(pulls []*pull) {
 	own := min(len(pulls), roundSize)
-	if s.isResumeThrottled() {
-		own = 0
-	}
 	for later := range slices.Chunk(pulls[own:], roundSize) {
 		s.wokenPulls.Add(later)
 	}

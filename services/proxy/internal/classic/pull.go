@@ -150,7 +150,7 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 			return Answer{}, errMustWait
 		}
 		if err := s.checkPullAllowed(s.pullContext(), p); err != nil {
-			return Answer{}, err
+			return Answer{}, p.retryChecksAfterOutage(err)
 		}
 		p.stepStartedAt = time.Now()
 	}
@@ -164,7 +164,7 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 	p.cursor.attachQueueEnd()
 	p.cursor.pendingPulls.Add(1)
 	p.cursor.observePull(p.request.clientTraits(st, p.consumerKind), p.nextOffset, p.commitOffset)
-	p.passedChecks, p.lacksHeartbeat, p.pollDeadline = true, st.member == nil, p.stepStartedAt.Add(p.longPollTime)
+	p.passedChecks, p.lacksHeartbeat, p.pollDeadline = true, st.member == nil, p.request.startedAt.Add(p.longPollTime)
 	if p.longPollTime > 0 {
 		p.registerForWakeups()
 	}
@@ -238,6 +238,9 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 // resumePull goes on with a pull that was parked, or has changed its goroutine.
 func (s *Server) resumePull(p *pull) (Answer, error) {
 	p.stepStartedAt = time.Now()
+	if p.refusal != nil {
+		return Answer{}, p.refusal
+	}
 	if !p.passedChecks {
 		return s.admitPull(p)
 	}
@@ -286,7 +289,7 @@ func (p *pull) awaitQuota(until time.Time) bool {
 func (s *Server) checkPullAllowed(ctx context.Context, p *pull) error {
 	b, name := p.broker, p.group
 	if name != toolsGroup {
-		group, err := s.core.EnsureGroupAt(ctx, b.Broker, name)
+		group, err := s.core.EnsureClassicGroupAt(ctx, b.Broker, name)
 		if err != nil {
 			return err
 		}
@@ -295,9 +298,10 @@ func (s *Server) checkPullAllowed(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool { return id < q.ReadQueues })
+	t, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool { return id < q.ReadQueues })
+	isMissing := errors.Is(err, route.ErrNoTopic) || t.IsMissingAt(b.Broker)
 	switch {
-	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
+	case isMissing && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
 		if b.LacksConfigLeader() {
 			return nil // the pull waits at an empty queue
 		}

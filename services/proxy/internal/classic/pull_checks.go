@@ -1,9 +1,11 @@
 package classic
 
 import (
+	"context"
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -33,6 +35,18 @@ func (p *pull) isPermittedByCache() bool {
 		c.readPermit = permit
 	}
 	return true
+}
+
+// retryChecksAfterOutage turns the failure of a new pull's checks into errMustWait, after a pause, if the tables have
+// not answered and the pull may be held for another try.
+func (p *pull) retryChecksAfterOutage(err error) error {
+	s, left := p.conn.server, p.longPollTime-time.Since(p.request.startedAt)
+	if !isOutage(err) || left < requestTimeout || p.interruptionError() != nil || s.shortensLongPolls.Load() {
+		return err
+	}
+	s.logFailure(p.request.requestType.Name, p.conn, err)
+	backoff.Sleep(context.Background(), outagePause)
+	return errMustWait
 }
 
 // cachedMemberState is the memberState of a member whose heartbeats come on the cursor's connection.
@@ -102,6 +116,6 @@ func (s *Server) recheckReadPermission(p *pull) error {
 	if p.group == toolsGroup || p.subscription != nil {
 		return nil
 	}
-	group, _ := s.core.EnsureGroupAt(ctx, p.broker.Broker, p.group)
+	group, _ := s.core.EnsureClassicGroupAt(ctx, p.broker.Broker, p.group)
 	return checkForbiddenTopic(group, p)
 }

@@ -13,11 +13,11 @@ import (
 
 // readState is what a pull holds during a read. It outlasts a step only for a shared read, or to unpack bodies.
 type readState struct {
-	reservedBytes int         // bytes of the connection's budget
-	hasReadSlot   bool        // it counts among the parallelReads of its connection
-	windowBytes   int64       // bytes of the broker group's backlogWindow
-	wakeRound     *wakeRound  // lets the pull share a read with others; nil: it reads alone
-	prefetched    *readResult // the result of a read that was made for it
+	reservedBytes int           // bytes of the connection's budget
+	readSlots     chan struct{} // the connection's slots of which it holds one, or nil
+	windowBytes   int64         // bytes of the backlogWindow
+	wakeRound     *wakeRound    // lets the pull share a read with others; nil: it reads alone
+	prefetched    *readResult   // the result of a read that was made for it
 }
 
 // readResult is what the storage has returned for a sharedReadKey.
@@ -32,7 +32,7 @@ func (p *pull) readAndEncode(sub *subscription, by *coordinator.Serving) (_ Code
 	e := p.conn.newRecordEncoder(p.broker)
 	e.onlyIPv4 = p.request.Language == frame.CPP
 	got, err := p.fetchRecords(sub, by, e.bufferPadding())
-	if errors.Is(err, errMissedTurn) && p.longPollTime > 0 && !p.conn.server.isResumeThrottled() {
+	if errors.Is(err, errMissedTurn) && p.longPollTime > 0 {
 		return pullRetry, nil, 0, nil // After an error the client would pause.
 	}
 	if err != nil {

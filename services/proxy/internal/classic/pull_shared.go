@@ -76,7 +76,7 @@ func (r *wakeRound) startReads(answers *answerFlusher) {
 			j.resumePulls(answers)
 			continue
 		}
-		b.server.runPullOnWorker(func() {
+		b.server.workers.run(func() {
 			var answers answerFlusher
 			defer answers.flush()
 			j.records, j.err = j.pulls[0].readPatiently(by, func(ctx context.Context) (node.ReadResult, error) {

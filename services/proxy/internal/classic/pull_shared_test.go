@@ -23,6 +23,7 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 		for _, group := range []string{"first", "second"} {
 			p, sub, by := &pull{conn: c}, new(subscription), new(coordinator.Serving)
 			p.group, p.cursor, p.reservedBytes = group, &cursor{queueEnd: at}, minPullBytes
+			p.broker = new(Broker)
 			if group == "second" {
 				change(p, sub, by)
 			}

@@ -17,11 +17,13 @@ import (
 // run out of time. A pull therefore waits for its turn, and the time of its read begins only then.
 
 const (
-	// backlogWindow bounds the expected bytes of the reads of backlogs that are under way at one broker group. A link of
-	// 5 MB/s carries them before a read at a slave is given up.
+	// backlogWindow bounds the expected bytes of the reads of backlogs that are under way at all broker groups. A link
+	// of 5 MB/s carries them before a read at a slave is given up.
 	backlogWindow = 8 << 20
 	// smallRead is the expected size below which a read does not wait for that window.
 	smallRead = 32 << 10
+	// caughtUp is the expected size of a read at the end of a queue.
+	caughtUp = 1
 	// readGrace is how long a read may outlast its pull's wait. RocketMQ's clients allow at least 7.5 s.
 	readGrace = 7 * time.Second
 )
@@ -81,29 +83,38 @@ func (p *pull) readPatiently(
 	return got, err
 }
 
-// awaitTurn waits until the connection has a free slot, its client has read most of its answers, and the broker group's
-// window has room. Pulls get their turns in the order in which they have come.
+// awaitTurn waits until the connection has a free slot, its client has read most of its answers, the window has
+// room, and there is memory for the read. Pulls get their turns in the order in which they have come.
 func (p *pull) awaitTurn(by *coordinator.Serving) error {
 	c, began, deadline := p.conn, time.Now(), p.waitEnd()
 	ctx, end := whileUseful(deadline, func() bool {
 		return p.interruptionError() == nil && p.cursor.isStillServedBy(by) &&
-			!c.server.isResumeThrottled() && !c.server.shortensLongPolls.Load()
+			!p.workerShare().hasWaiters() && !c.server.shortensLongPolls.Load()
 	})
 	defer end()
+	size, slots := int64(cmp.Or(p.cursor.expectedReadBytes.Load(), minPullBytes)), c.storageReadSlots
+	if size >= smallRead {
+		slots = c.backlogReadSlots
+	}
 	select {
-	case c.storageReadSlots <- struct{}{}:
-		p.hasReadSlot = true
+	case slots <- struct{}{}:
+		p.readSlots = slots
 	case <-ctx.Done():
 		return errMissedTurn
 	}
 	if !c.awaitRoomForAnswer(ctx.Done()) {
 		return errBusy
 	}
-	if size := int64(cmp.Or(p.cursor.expectedReadBytes.Load(), minPullBytes)); size >= smallRead {
-		if p.broker.backlogWindow.Acquire(ctx, size) != nil {
+	if size >= smallRead {
+		if !p.broker.backlogWindow.take(ctx, size) {
 			return errMissedTurn
 		}
 		p.windowBytes = size
+	}
+	for pause := (backoff.Backoff{Min: time.Millisecond, Max: outagePause}); !p.tryReserveForRead(); {
+		if !pause.Wait(ctx) {
+			return errMissedTurn
+		}
 	}
 	waited := time.Since(began)
 	// Late pulls read less, so that the turns of all queues fit into the time for which their pulls can wait.
@@ -120,7 +131,7 @@ func (p *pull) awaitTurn(by *coordinator.Serving) error {
 }
 
 // markCaughtUp keeps the next read of a queue from waiting for the backlogs of other consumers.
-func (c *cursor) markCaughtUp() { c.expectedReadBytes.Store(1) }
+func (c *cursor) markCaughtUp() { c.expectedReadBytes.Store(caughtUp) }
 
 func (c *conn) awaitRoomForAnswer(giveUp <-chan struct{}) bool {
 	return c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls })
@@ -129,27 +140,15 @@ func (c *conn) awaitRoomForAnswer(giveUp <-chan struct{}) bool {
 // reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that
 // cannot wait needs no turn, so cold reads do not hold it up.
 func (p *pull) reserveMemory(by *coordinator.Serving) error {
-	if p.reservedBytes > 0 {
+	switch {
+	case p.reservedBytes > 0:
+		return nil
+	case !p.mustNotBlock:
+		return p.awaitTurn(by)
+	case p.conn.awaitRoomForAnswer(alreadyClosed) && p.tryReserveForRead():
 		return nil
 	}
-	c, failure := p.conn, error(errMustWait)
-	if !p.mustNotBlock {
-		if err := p.awaitTurn(by); err != nil {
-			return err
-		}
-		failure = errBusy
-	}
-	switch {
-	case p.mustNotBlock && !c.awaitRoomForAnswer(alreadyClosed):
-		return failure
-	case p.maxBytes > minPullBytes && c.tryChargeMemory(int(p.maxBytes)):
-		p.reservedBytes = int(p.maxBytes)
-	case c.tryChargeMemory(minPullBytes):
-		p.reservedBytes = minPullBytes
-	default:
-		return failure
-	}
-	return nil
+	return errMustWait
 }
 
 // alreadyClosed ends a wait before it begins.
@@ -161,26 +160,27 @@ var alreadyClosed = func() <-chan struct{} {
 
 // tryTakeReadSlot takes a connection's read slot if one is free. With it, the pull may keep memory beyond this step.
 func (p *pull) tryTakeReadSlot() bool {
-	if !p.hasReadSlot {
+	if p.readSlots == nil {
 		select {
 		case p.conn.storageReadSlots <- struct{}{}:
-			p.hasReadSlot = true
+			p.readSlots = p.conn.storageReadSlots
 		default:
 		}
 	}
-	return p.hasReadSlot
+	return p.readSlots != nil
 }
 
 // releaseReadResources gives back what the pull has held for a read.
 func (p *pull) releaseReadResources() {
 	if p.reservedBytes > 0 {
 		p.conn.tryChargeMemory(-p.reservedBytes)
+		p.addReservedBytes(-p.reservedBytes)
 	}
 	if p.windowBytes > 0 {
-		p.broker.backlogWindow.Release(p.windowBytes)
+		p.broker.backlogWindow.give(p.windowBytes)
 	}
-	if p.hasReadSlot {
-		<-p.conn.storageReadSlots
+	if p.readSlots != nil {
+		<-p.readSlots
 	}
 	p.readState = readState{}
 }

@@ -26,9 +26,10 @@ type queueEnds struct {
 	cancelStream     context.CancelFunc // ends the stream
 }
 
-// queueEnd has the bounds of one queue and the pulls that wait there. It is never replaced, so cursors keep it.
+// queueEnd has the bounds of one queue and the pulls that wait there. It stays for as long as a cursor has it.
 type queueEnd struct {
 	offsetRange
+	cursorCount          int
 	waitingPulls         map[*pull]struct{} // are woken at each change
 	changesWithoutWaiter int                // counts the changes since a pull last waited here
 }
@@ -76,11 +77,27 @@ func (e *queueEnds) removeWaitingPull(p *pull) {
 	delete(p.cursor.queueEnd.waitingPulls, p)
 }
 
-// getOrCreate returns the queueEnd of a queue, and creates it if need be.
+// getOrCreate returns the queueEnd of a queue for a cursor, which keeps it until release.
 func (e *queueEnds) getOrCreate(q queue) *queueEnd {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.getOrCreateLocked(q)
+	x := e.getOrCreateLocked(q)
+	x.cursorCount++
+	return x
+}
+
+func (e *queueEnds) release(q queue) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.queues[q].cursorCount--
+	e.forgetIfUnused(q)
+}
+
+// forgetIfUnused removes a queue that has no cursor, and that the storage has not reported. It needs the lock.
+func (e *queueEnds) forgetIfUnused(q queue) {
+	if x := e.queues[q]; x.cursorCount == 0 && x.offsetRange == (offsetRange{}) && !x.updatesMuted() {
+		delete(e.queues, q)
+	}
 }
 
 func (e *queueEnds) getOrCreateLocked(q queue) *queueEnd {
@@ -187,8 +204,9 @@ func (f *queueWatcher) End() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.boundsAreCurrent, e.watcher = false, nil
-	for _, x := range e.queues {
+	for q, x := range e.queues {
 		x.offsetRange, x.changesWithoutWaiter = offsetRange{}, 0
+		e.forgetIfUnused(q)
 	}
 }
 

@@ -39,3 +39,21 @@ func TestACursorWithoutAPullLeavesNoEnd(t *testing.T) {
 		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.queueEnds.queues), err)
 	}
 }
+
+func TestAQueueThatTheStorageLacksIsForgottenWithItsLastCursor(t *testing.T) {
+	e, empty, stored := &queueEnds{queues: map[queue]*queueEnd{}}, queue{"empty", 0}, queue{"stored", 0}
+	f := e.newWatcher(nil)
+	f.Changed([]*storagev1.Queue{{Topic: stored.topic, MaxQueueOffset: 1}}, false)
+	kept := e.getOrCreate(empty)
+	for _, q := range []queue{empty, stored} {
+		e.getOrCreate(q)
+		e.release(q)
+	}
+	if e.queues[empty] != kept || e.queues[stored] == nil {
+		t.Fatal("a queue with a cursor or with messages is forgotten")
+	}
+	e.release(empty)
+	if f.End(); len(e.queues) > 0 {
+		t.Errorf("%d queues are kept", len(e.queues))
+	}
+}

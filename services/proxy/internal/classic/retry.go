@@ -42,7 +42,7 @@ func (s *Server) ensureRetryTopic(ctx context.Context, b *Broker, name string) (
 	if err := core.CheckGroup(name); err != nil {
 		return nil, "", err
 	}
-	group, err := s.core.EnsureGroupAt(ctx, b.Broker, name)
+	group, err := s.core.EnsureClassicGroupAt(ctx, b.Broker, name)
 	if err != nil {
 		return nil, "", err
 	}

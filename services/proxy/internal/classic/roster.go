@@ -120,7 +120,7 @@ func (gs *groupRegistry) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.
 // an empty roster and nil. It needs the lock.
 func (gs *groupRegistry) rosterOf(name string) (found *groupRoster, from *Broker) {
 	found = noRoster
-	for _, b := range gs.brokers {
+	for _, b := range silentLast(gs.brokers) {
 		switch r := gs.memberRosters[b][name]; {
 		case r == nil:
 		case r.streamEndedAt.IsZero():

@@ -3,6 +3,7 @@ package classic
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -112,12 +113,13 @@ func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic,
 	if err = checkReadTopic(name); err != nil {
 		err = route.ErrNoTopic.WithMsg("%v", err)
 	} else {
-		t, err = s.core.CurrentTopic(ctx, name)
+		t, err = s.core.TopicForClassicRoute(ctx, name)
 	}
 	missing := errors.Is(err, route.ErrNoTopic)
+	missingWhereKnown := t.IncompleteErr() != nil && slices.ContainsFunc(s.core.Brokers(), t.IsMissingAt)
 	switch {
 	// A consumer asks for its retry topic before its first heartbeat creates that, and again only after 30 s.
-	case isRetryTopic(name) && (err == nil || missing && checkTopic(name) == nil):
+	case isRetryTopic(name) && (err == nil || (missing || missingWhereKnown) && checkTopic(name) == nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
 	case missing && (name == s.opts.ClusterName || s.brokerByName(name) != nil):

@@ -76,18 +76,18 @@ type Port struct {
 
 // Server serves connections. Its methods may be called concurrently, Run once.
 type Server struct {
-	opts            Options
-	core            *core.Core
-	requestTypes    map[int32]*RequestType
-	brokers         []*Broker
-	groups          *groupRegistry
-	clients         *clientRegistry
-	usedMemory      atomic.Int64 // the bytes that all connections hold
-	workerPullBytes atomic.Int64 // bytes of the pulls that run on workers
-	wokenPulls      wokenPullQueue
-	workers         workerPool
-	cpuPacer        grpcx.Pacer
-	resolvedHosts   sync.Map // the host of an advertised address -> netip.Addr
+	opts          Options
+	core          *core.Core
+	requestTypes  map[int32]*RequestType
+	brokers       []*Broker
+	groups        *groupRegistry
+	clients       *clientRegistry
+	usedMemory    atomic.Int64 // the bytes that all connections hold
+	readBytes     atomic.Int64 // the part of these bytes that is reserved for reads
+	wokenPulls    wokenPullQueue
+	workers       workerPool
+	cpuPacer      grpcx.Pacer
+	resolvedHosts sync.Map // the host of an advertised address -> netip.Addr
 
 	acceptedConnCount  atomic.Uint32 // counts connections
 	sendDeadlines      sendDeadlines
@@ -112,6 +112,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
 	s.initSendLimits()
+	s.initPullLimits()
 	s.sharedPullContexts = sharedContexts{parent: tracing.Untraced(context.Background())}
 	s.groups, s.clients = newGroupRegistry(s.brokers), newClientRegistry()
 	set := instrument.New(o.Meter)

@@ -1,0 +1,75 @@
+package classic
+
+import (
+	"context"
+	"testing"
+
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+func serverOfGroups(groups int) *Server {
+	s := &Server{core: new(core.Core), opts: Options{MaxMemory: 64 << 20}}
+	for range groups {
+		s.brokers = append(s.brokers, &Broker{server: s})
+	}
+	s.initPullLimits()
+	return s
+}
+
+func TestTwentyBrokerGroupsShareOneWindowEvenly(t *testing.T) {
+	const read = 100 << 10
+	s := serverOfGroups(20)
+	var underWay []*budgetShare
+	claim := func(share *budgetShare) { share.takeLater(read, func() { underWay = append(underWay, share) }) }
+	for _, b := range s.brokers {
+		for range 200 {
+			claim(b.backlogWindow)
+		}
+	}
+	for range 1000 {
+		if len(underWay)*read > 2*backlogWindow {
+			t.Fatalf("%d bytes are under way", len(underWay)*read)
+		}
+		ended := underWay[0]
+		underWay = underWay[1:]
+		ended.give(read)
+		claim(ended)
+	}
+	for i, b := range s.brokers {
+		if got := b.backlogWindow.used / read; got != backlogWindow/20/read {
+			t.Errorf("broker group %d has %d reads under way", i, got)
+		}
+	}
+}
+
+func TestABrokerGroupThatHangsLeavesAnotherItsShare(t *testing.T) {
+	s := serverOfGroups(2)
+	hung, healthy := s.brokers[0].backlogWindow, s.brokers[1].backlogWindow
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if !hung.take(ended, backlogWindow) || hung.take(ended, 1) || hung.hasWaiters() {
+		t.Error("a broker group alone does not get exactly the window, or a claim has outlived its context")
+	}
+	if !healthy.tryTake(backlogWindow/4) || !healthy.tryTake(backlogWindow/4) {
+		t.Error("the healthy broker group does not get half of the window")
+	}
+}
+
+func TestWhatHangsLeavesMemoryToOtherBrokerGroups(t *testing.T) {
+	send := func(c *conn) bool { return c.tryChargeMemory(minPullBytes) }
+	read := func(c *conn) bool {
+		return (&pull{conn: c, groupQueue: groupQueue{broker: c.brokerOfPort}}).tryReserveForRead()
+	}
+	for name, take := range map[string]func(*conn) bool{"sends": send, "reads": read} {
+		s := serverOfGroups(2)
+		for range 1000 {
+			take(&conn{server: s, brokerOfPort: s.brokers[0]})
+		}
+		other := &conn{server: s, brokerOfPort: s.brokers[1]}
+		for i := range 16 {
+			if !send(other) || !read(other) {
+				t.Fatalf("the %s of one broker group leave room for only %d sends and reads at another", name, i)
+			}
+		}
+	}
+}
