@@ -12,6 +12,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 )
 
+// comparedSeconds is the longest period of an idle call, so that two measurements have the same calls.
+const comparedSeconds = 10
+
 // metered plays a scene with rights, and without an archive and traces.
 func metered(t *testing.T, layout string, form world.Form, scene func(*stage, *meter)) {
 	m := newMeter()
@@ -30,7 +33,7 @@ func (s *stage) idleTraffic(m *meter) (idle traffic, total int) {
 	}
 	s.awaitHealth()
 	pollFor(2 * warmUp)
-	idle = m.during(func() { pollFor(idleSeconds * time.Second) })
+	idle = m.during(func() { pollFor(comparedSeconds * time.Second) })
 	for _, u := range idle.sent {
 		total += u.bytes
 	}
@@ -42,7 +45,7 @@ func (s *stage) wantSameIdleTraffic(m *meter, change func()) {
 	_, before := s.idleTraffic(m)
 	change()
 	idle, after := s.idleTraffic(m)
-	s.t.Logf("%d bytes a second before the change, and %d after it", before/idleSeconds, after/idleSeconds)
+	s.t.Logf("%d bytes a second before the change, and %d after it", before/comparedSeconds, after/comparedSeconds)
 	if after > before+before/10 {
 		s.t.Errorf("the idle traffic has grown by more than a tenth:\n%v", idle)
 	}
@@ -107,7 +110,7 @@ func TestUnchangedRightsAreNotRepeated(t *testing.T) {
 		// Each proxy, storage and config sync node has one stream to the other machine.
 		const streams, emptyExchange = 6, 40
 		idle, _ := s.idleTraffic(m)
-		used := idle.byPurpose[configsyncv1.RightsService_FollowRights_FullMethodName].bytes / idleSeconds
+		used := idle.byPurpose[configsyncv1.RightsService_FollowRights_FullMethodName].bytes / comparedSeconds
 		if used == 0 || used > streams*emptyExchange {
 			s.t.Errorf("following the rights takes %d bytes a second", used)
 		}
