@@ -58,7 +58,6 @@ type conn struct {
 	socketReader     socketReader     // used only by the reader
 	stagedSends      stagedSends      // used only by the reader
 	id               uint32           // numbers the connection, and chooses the link for its sends
-	unlockCount      atomic.Int64     // of all unlocks that the reader has seen
 	pendingUnlocks   []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
 	sendBacklog      sendBacklog
 	authenticator    *access.Authenticator

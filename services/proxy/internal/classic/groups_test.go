@@ -53,12 +53,12 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 		changing *time.Time
 		want     bool
 	}{
-		"a handover":         {heldLock{"a", "here", now}, &now, true},
-		"a crash":            {heldLock{"a", "here", now}, nil, false},
-		"a long handover":    {heldLock{"a", "here", now}, new(now.Add(-localRenewalWindow)), false},
-		"an old lock":        {heldLock{"a", "here", now.Add(-maxLocalRenewalAge)}, &now, false},
-		"another owner":      {heldLock{"b", "here", now}, &now, false},
-		"another connection": {heldLock{"a", "there", now}, &now, false},
+		"a handover":         {heldLock{"a", "here", now, false}, &now, true},
+		"a crash":            {heldLock{"a", "here", now, false}, nil, false},
+		"a long handover":    {heldLock{"a", "here", now, false}, new(now.Add(-localRenewalWindow)), false},
+		"an old lock":        {heldLock{"a", "here", now.Add(-maxLocalRenewalAge), false}, &now, false},
+		"another owner":      {heldLock{"b", "here", now, false}, &now, false},
+		"another connection": {heldLock{"a", "there", now, false}, &now, false},
 	} {
 		b, gs := new(Broker), newGroupRegistry(nil)
 		gs.byName["G"] = &group{queueLocks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
@@ -71,13 +71,28 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 	}
 }
 
+func TestAnUnlockEndsOnlyTheRepeatedRenewalsOfItsQueue(t *testing.T) {
+	b, gs := new(Broker), newGroupRegistry(nil)
+	gs.byName["G"] = new(group)
+	lock := func(id int32) *configsyncv1.LockQueuesRequest {
+		queues := []*configsyncv1.TopicQueue{{Topic: "T", QueueId: id}}
+		req := &configsyncv1.LockQueuesRequest{Group: "G", ClientId: "a", Queues: queues}
+		gs.recordLocks(b, req, queues)
+		return req
+	}
+	kept, givenUp := lock(0), lock(1)
+	if gs.beginUnlock(b, givenUp); !gs.keepsLocks(b, kept) || gs.keepsLocks(b, givenUp) {
+		t.Errorf("the locks are %v", gs.byName["G"].queueLocks)
+	}
+}
+
 func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 	for owner, want := range map[string]int{"a": 1, "b": 0} {
 		b := new(Broker)
 		gs := newGroupRegistry([]*Broker{b})
 		gs.byName["G"] = &group{
 			name: "G", coordinatorViews: map[*Broker]*groupView{b: {}},
-			queueLocks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
+			queueLocks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now(), false}},
 		}
 		lock := &configsyncv1.QueueLock{ClientId: owner, Queue: &configsyncv1.TopicQueue{Topic: "T"}}
 		gs.applyRoster(b, &configsyncv1.PullerRoster{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -39,6 +40,7 @@ type lockedQueue struct {
 type heldLock struct {
 	ownerID, address string
 	renewedAt        time.Time
+	isBeingUnlocked  bool
 }
 
 func (s *Server) lockBatch(ctx context.Context, r *Request) (Answer, error) {
@@ -91,12 +93,13 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 		req.Heartbeats, req.Moved = st.heartbeatSummary, st.member == nil
 	}
 	if unlock { // the next owner begins at the offsets of this one
+		s.groups.beginUnlock(b, req)
 		if err := b.committer.flush(ctx); err != nil {
 			return nil, err
 		}
 	}
 	stoppingSince := b.coordinatorStoppingSince.Load() // The next coordinator's stream clears it, before any report.
-	queues, err := s.lockAtCoordinator(ctx, r, b, req)
+	queues, err := s.lockAtCoordinator(ctx, b, req)
 	stoppingSince = cmp.Or(b.coordinatorStoppingSince.Load(), stoppingSince)
 	if err != nil && isTransient(ctx, err) && s.groups.mayRenewLocally(b, req, stoppingSince, time.Now()) {
 		return body.MQSet, nil
@@ -119,12 +122,12 @@ func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool
 // round trips than the renewal. The client would ask again only after its trust in the locks has ended.
 // A repeat must not undo an unlock that the client has sent meanwhile.
 func (s *Server) lockAtCoordinator(
-	ctx context.Context, r *Request, b *Broker, req *configsyncv1.LockQueuesRequest,
+	ctx context.Context, b *Broker, req *configsyncv1.LockQueuesRequest,
 ) ([]*configsyncv1.TopicQueue, error) {
 	for {
 		queues, err := b.Coordinator.LockQueues(ctx, req)
-		isEarly := errdefs.ReasonOf(err) == reasonLocksUnknown && req.GetRenewal() && s.groups.hasQueueLocks(req.GetGroup())
-		if !isEarly || !backoff.Sleep(ctx, lockReportPause) || r.conn.unlockCount.Load() != r.lockOrder.unlockCount {
+		isEarly := errdefs.ReasonOf(err) == reasonLocksUnknown && req.GetRenewal() && s.groups.keepsLocks(b, req)
+		if !isEarly || !backoff.Sleep(ctx, lockReportPause) || !s.groups.keepsLocks(b, req) {
 			return queues, err
 		}
 	}
@@ -166,8 +169,36 @@ func (gs *groupRegistry) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequ
 	}
 	for _, q := range held {
 		key := lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}
-		g.queueLocks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
+		g.queueLocks[key] = heldLock{req.GetClientId(), req.GetAddress(), now, false}
 	}
+}
+
+// beginUnlock marks the locks that a client gives up. They are still reported until its offsets are committed.
+func (gs *groupRegistry) beginUnlock(b *Broker, req *configsyncv1.LockQueuesRequest) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	g := gs.byName[req.GetGroup()]
+	if g == nil {
+		return
+	}
+	for _, q := range req.GetQueues() {
+		key := lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}
+		if held := g.queueLocks[key]; held.ownerID == req.GetClientId() {
+			held.isBeingUnlocked = true
+			g.queueLocks[key] = held
+		}
+	}
+}
+
+// keepsLocks reports whether the client holds all queues of a request, and has not begun to unlock any of them.
+func (gs *groupRegistry) keepsLocks(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	g := gs.byName[req.GetGroup()]
+	return g != nil && !slices.ContainsFunc(req.GetQueues(), func(q *configsyncv1.TopicQueue) bool {
+		held := g.queueLocks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
+		return held.ownerID != req.GetClientId() || held.isBeingUnlocked || time.Since(held.renewedAt) >= lockLifetime
+	})
 }
 
 func (gs *groupRegistry) hasQueueLocks(name string) bool {
@@ -218,7 +249,6 @@ type pendingUnlock struct {
 // lockOrder ties a lock or an unlock to the earlier unlocks of its connection.
 type lockOrder struct {
 	earlierUnlocks []*pendingUnlock
-	unlockCount    int64          // the connection's count before this request
 	ownUnlock      *pendingUnlock // is nil for a lock.
 }
 
@@ -227,9 +257,8 @@ func (c *conn) assignLockOrder(r *Request) {
 	for len(c.pendingUnlocks) > 0 && syncx.IsClosed(c.pendingUnlocks[0].ended) {
 		c.pendingUnlocks = c.pendingUnlocks[1:]
 	}
-	r.lockOrder = &lockOrder{earlierUnlocks: c.pendingUnlocks, unlockCount: c.unlockCount.Load()}
+	r.lockOrder = &lockOrder{earlierUnlocks: c.pendingUnlocks}
 	if r.Code == unlockQueues {
-		c.unlockCount.Add(1)
 		u := &pendingUnlock{bodyDecoded: syncx.NewEvent(), ended: make(chan struct{})}
 		r.lockOrder.ownUnlock, c.pendingUnlocks = u, append(c.pendingUnlocks, u)
 	}
