@@ -28,7 +28,7 @@
 //
 // A client has at most 8 MiB of appends and batches above 16 KiB under way. Further ones wait for their turn, which
 // counts against their deadline, but not against Options.TryTimeout. A read's answer only has to begin within
-// TryTimeout, and then has until the deadline to cross the link.
+// TryTimeout, and may take three quarters of the remaining time to cross the link.
 //
 // # The stream
 //

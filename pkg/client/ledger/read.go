@@ -63,7 +63,10 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node, 
 			return err
 		}
 		late := time.Until(deadline) < lateTry
-		err = nodes.TryRead(ctx, c.o.TryTimeout, func(ctx context.Context, o grpc.CallOption) error { return f(ctx, n, o) })
+		// A node may also freeze in the middle of its answer, so some time is left for the others.
+		one, cancel := context.WithTimeout(ctx, max(c.o.TryTimeout, time.Until(deadline)*3/4))
+		err = nodes.TryRead(one, c.o.TryTimeout, func(ctx context.Context, o grpc.CallOption) error { return f(ctx, n, o) })
+		cancel()
 		err = nodes.Explain(err, n.Addr)
 		if late && earlier != nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded {
 			return earlier
