@@ -254,8 +254,8 @@ retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading 
 	@$(call play,scale,$(call subtests,Scale,retention),-form services -duration $(DURATION) -rate $(or $(RATE),200))
 
 .PHONY: scale
-scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, and an urgent message behind a million (SCENES=pulls,receives,clients,large,lite,waves,urgent FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
-	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=pulls receives clients large lite waves urgent)), \
+scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, an urgent message behind a million, and a log of 10 GiB in 128 MiB (SCENES=pulls,receives,clients,large,lite,waves,urgent,longlog FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
+	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=pulls receives clients large lite waves urgent longlog)), \
 	  -form $(FORM) -duration $(DURATION) -profile='$(PROFILE)' $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq))
 
 .PHONY: delivery

@@ -7,11 +7,12 @@
 //	lite       three nodes serve 100,000 lite topics to 100 members, and then lose their master
 //	waves      ten waves of 100,000 lite topics come and expire on one node
 //	urgent     urgent messages pass a backlog of a million on one node
+//	longlog    a storage with 128 MiB of memory writes, serves, scrubs and hands a new slave a log of 10 GiB
 //
 // In the first four scenes each process has the memory limit that the Helm chart gives it, by a cgroup. Files are
 // in the folder for temporary files, which should be on a disk.
 //
-// Only those four scenes need root and version 1 of cgroups. The sizes are in run.go. Play the scenes on
+// Only those four scenes and longlog need root and version 1 of cgroups. The sizes are in run.go. Play the scenes on
 // a quiet machine, or the best rate will be too low.
 //
 //	make scale SCENES=pulls,receives ROCKETMQ=1  # also on RocketMQ 5.5, for comparison
@@ -60,6 +61,9 @@
 //
 // In `urgent`, a consumer works off the backlog in batches of 32. Each of 100 urgent messages must reach it within
 // 100 ms.
+//
+// In `longlog`, the page tables of both storages are sampled every 10 ms, and must stay below 12 MiB. At the end, the
+// two logs must be equal. The scene needs 24 GiB of disk.
 //
 // # Scenes with make targets of their own
 //

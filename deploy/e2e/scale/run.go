@@ -23,6 +23,7 @@ const (
 	liteGroupSize             = 100
 	waves                     = 10
 	urgentBacklog             = 1_000_000
+	longLogSize               = 10 << 30
 	retentionLogSize          = 4 << 30
 	quotaRounds               = 15 // pairs of phases for each protocol
 	rocketWarmUp              = time.Minute

@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 
 func TestScale(t *testing.T) {
 	for _, name := range []string{
-		"pulls", "receives", "clients", "large", "lite", "waves", "urgent",
+		"pulls", "receives", "clients", "large", "lite", "waves", "urgent", "longlog",
 		"delayed", "waiting", "transactions", "retention", "quotas",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -69,6 +69,8 @@ func (r *run) play(ctx context.Context, name string, l *cluster.Launcher) {
 		r.playWaves(ctx, l)
 	case "urgent":
 		r.urgent(ctx, l)
+	case "longlog":
+		r.playLongLog(ctx, l)
 	case "delayed":
 		r.startDelivery(ctx, l, 3).playDelayed(ctx)
 	case "waiting":
