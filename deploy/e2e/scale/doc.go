@@ -62,8 +62,8 @@
 // In `urgent`, a consumer works off the backlog in batches of 32. Each of 100 urgent messages must reach it within
 // 100 ms.
 //
-// In `longlog`, the page tables of both storages are sampled every 10 ms, and must stay below 12 MiB. At the end, the
-// two logs must be equal. The scene needs 24 GiB of disk.
+// In `longlog`, a consumer group, a scrub and the slave read at the same time. The page tables of both storages are
+// sampled every 10 ms, and must stay below 12 MiB. At the end, the two logs must be equal. It needs 24 GiB of disk.
 //
 // # Scenes with make targets of their own
 //

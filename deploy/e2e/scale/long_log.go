@@ -48,9 +48,7 @@ func (r *run) playLongLog(ctx context.Context, l *cluster.Launcher) {
 		must.Do(s.Launch(ctx))
 		must.Do(s.Nodes[1].Storage().Terminate(l.Patience)) // It returns with an empty log.
 		s.step(ctx, "write", s.write)
-		s.step(ctx, "serve", s.serve)
-		s.step(ctx, "scrub", s.scrub)
-		s.step(ctx, "new slave", s.fillSlave)
+		s.step(ctx, "serve, scrub and copy", s.readAtOnce)
 	})
 	err = errors.Join(err, l.Deaths(), l.Close())
 	for i, limit := range limits {
@@ -87,6 +85,15 @@ func (s *longLog) messages() int64 { return int64(s.put.Progress().Events) }
 
 func (s *longLog) write(ctx context.Context) {
 	must.Do(produceBulk(ctx, s.Cluster, unpacedRate, &s.put, func() bool { return s.messages()*bulkBody >= longLogSize }))
+}
+
+// readAtOnce has three readers go through the log, each at its own pace.
+func (s *longLog) readAtOnce(ctx context.Context) {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, read := range []func(context.Context){s.serve, s.scrub, s.fillSlave} {
+		g.Go(func() error { return must.Try(func() { read(ctx) }) })
+	}
+	must.Do(g.Wait())
 }
 
 func (s *longLog) serve(ctx context.Context) {
