@@ -81,7 +81,7 @@ func (q *Queue) create(start int64, reserve bool, prepare func(*File) error) (*F
 		return nil, err
 	}
 	f := newFile(final, start, q.FileSize(), h, &q.reads)
-	f.unreadable = q.o.Unreadable
+	f.queue, f.unreadable = q, q.o.Unreadable
 	err = q.fill(f, reserve, prepare)
 	if err == nil && name != final {
 		err = q.fsys.Rename(name, final)

@@ -31,6 +31,8 @@
 // 8 MiB, a reader that needs a further table waits for that. A file also loses its tables 15 to 30 seconds after its
 // last reader. Its addresses, its blanked pages and the page cache with its dirty pages stay as they are, so a reader
 // that holds its memory pays only a minor page fault. Stores into Writable's memory are not counted.
+// The last two files of a queue, which live traffic reads, lose their tables last, and their readers wait only above
+// 10 MiB.
 //
 // Tables that neighbouring mappings share are not freed. With pages of 4 KiB, files of less than 1 GiB therefore keep
 // 4 KiB for each GiB, and files of less than 2 MiB keep all their tables, which is at most 4 KiB for each file.

@@ -130,9 +130,12 @@ func Read(fsys vfs.FS, name string, size int64, f func(b []byte) error) error {
 	if err := file.mapForReading(); err != nil {
 		return errors.Join(err, h.Close())
 	}
+	file.Acquire() // A file with a lease is not idle.
 	file.Load(0, size, size)
 	file.Touch(0, size)
-	return errors.Join(f(file.mem), file.close(0))
+	err = f(file.mem)
+	file.Release()
+	return errors.Join(err, file.close(0))
 }
 
 // Unreadable returns ErrUnreadable, with file and offset, when a page of [pos, pos+n) was met that the disk could not read.

@@ -20,6 +20,7 @@ const chunk = 4 << 10
 // File is one file of a Queue. Reads and writes at disjoint positions may run concurrently; a position counts from the
 // start of the file.
 type File struct {
+	queue    *Queue // nil for the file of Read
 	name     string
 	start    int64
 	size     int64
@@ -57,7 +58,7 @@ func (q *Queue) openFile(start int64) (*File, error) {
 		return nil, fmt.Errorf("open file: %w", err)
 	}
 	f := newFile(name, start, q.FileSize(), h, &q.reads)
-	f.unreadable = q.o.Unreadable
+	f.queue, f.unreadable = q, q.o.Unreadable
 	if q.o.Mapped {
 		if err := f.mapForReading(); err != nil {
 			return nil, errors.Join(err, h.Close())

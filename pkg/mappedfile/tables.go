@@ -14,6 +14,8 @@ const (
 	// table frees others first, so that no scan outruns the bound.
 	keptTableBytes = 6 << 20
 	maxTableBytes  = 8 << 20
+	// liveTableBytes is what readers of the newest files may take beyond that, so that they never wait for a scan.
+	liveTableBytes = 2 << 20
 	// idleCheck is the time between two looks at a file. It loses its tables if nobody has read it in between.
 	idleCheck = 15 * time.Second
 )
@@ -61,12 +63,23 @@ func (f *File) noteRead(pos, n int64) {
 	}
 	for i, last := pos>>tableShift, (pos+n-1)>>tableShift; i <= last; i++ {
 		if t.present[i>>6].Load()&(1<<(i&63)) == 0 {
-			budget.trim(maxTableBytes)
+			budget.trim(f.tableLimit())
 			budget.add(f, i, last)
 			return
 		}
 	}
 }
+
+// tableLimit returns the bytes of page tables above which the file's readers wait.
+func (f *File) tableLimit() int64 {
+	if f.isNewest() {
+		return maxTableBytes + liveTableBytes
+	}
+	return maxTableBytes
+}
+
+// isNewest reports whether the file is one of the last two of its queue. The last one may have been made ahead.
+func (f *File) isNewest() bool { return f.queue != nil && f.queue.Find(f.End()+f.size) == nil }
 
 // tableCount returns how many tables of the lowest level map the whole file.
 func (f *File) tableCount() int64 { return (f.size-1)>>tableShift + 1 }
@@ -112,12 +125,17 @@ func (b *tableBudget) trim(limit int64) {
 	}
 }
 
-// oldest returns the next file to lose its tables, or nil.
+// oldest returns the next file to lose its tables, or nil. The newest files of a queue come last.
 func (b *tableBudget) oldest() *File {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.files.Len() < 2 {
 		return nil
+	}
+	for e := b.files.Front(); e != b.files.Back(); e = e.Next() {
+		if f, ok := e.Value.(*File); ok && !f.isNewest() {
+			return f
+		}
 	}
 	return b.files.Front().Value.(*File) //nolint:errcheck // the list has nothing else
 }

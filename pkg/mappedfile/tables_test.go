@@ -167,3 +167,20 @@ func TestABlankedPageOutlastsItsFilesTables(t *testing.T) {
 		}
 	})
 }
+
+func TestAScanLeavesTheNewestFileItsTables(t *testing.T) {
+	files := sparseFiles(t, 10, gibibyte)
+	live := files[8] // The last file stands for the one that is made ahead.
+	loadAndTouch(live, 0)
+	scanSparsely(t, files[:8], loadAndTouch)
+	maps, err := os.ReadFile("/proc/self/smaps")
+	testkit.Must(t, err)
+	for f, want := range map[*mappedfile.File]bool{files[0]: false, live: true} {
+		_, rest, _ := strings.Cut(string(maps), fmt.Sprintf("%x-", &f.BytesFrom(0, 0)[0]))
+		_, rest, _ = strings.Cut(rest, "Rss:")
+		var mapped int
+		if _, err := fmt.Sscan(rest, &mapped); err != nil || (mapped > 0) != want {
+			t.Errorf("the file at %d has %d KiB mapped: %v", f.Start(), mapped, err)
+		}
+	}
+}
