@@ -147,7 +147,7 @@ func (c *Cleaner) RunRound(ctx context.Context) {
 	if err := c.clean(ctx, &s); err != nil {
 		s.HoldReason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
-	if c.isWithinGrace(s) && s.HoldReason != was {
+	if c.isWithinGrace(s) {
 		s.HeldBytes, s.HoldReason, s.Remedy = 0, "", ""
 	}
 	if s.HoldReason != "" && s.HoldReason != was {

@@ -9,6 +9,8 @@ import (
 type wait struct {
 	since time.Time
 	upTo  int64
+	// followsLongWait says that the files before these were held beyond the grace, so that the report goes on.
+	followsLongWait bool
 }
 
 // grace returns how long a healthy node may hold a file for a reason.
@@ -26,13 +28,16 @@ func (o *Options) grace(reason string) time.Duration {
 // another file held in every round, so a wait ends when its own files have gone.
 func (c *Cleaner) isWithinGrace(s State) bool {
 	first := c.log.FirstOffset()
+	previous, waited := c.waits[s.HoldReason]
 	maps.DeleteFunc(c.waits, func(_ string, w wait) bool { return s.HoldReason == "" || w.upTo <= first })
 	grace := c.opts.grace(s.HoldReason)
 	if grace == 0 {
 		return false
 	}
-	if _, known := c.waits[s.HoldReason]; !known {
-		c.waits[s.HoldReason] = wait{time.Now(), first + s.HeldBytes}
+	w, known := c.waits[s.HoldReason]
+	if !known {
+		w = wait{time.Now(), first + s.HeldBytes, waited && time.Since(previous.since) >= grace}
+		c.waits[s.HoldReason] = w
 	}
-	return time.Since(c.waits[s.HoldReason].since) < grace
+	return !w.followsLongWait && time.Since(w.since) < grace
 }

@@ -219,7 +219,12 @@ func TestOnlyAFileThatStaysIsReported(t *testing.T) {
 			}
 			w.after(t, 5*time.Second-1, 1600, "")
 			w.after(t, 1, 1600, reason)
-			w.after(t, time.Second, 1600, reason)
+			for i, want := range []string{reason, ""} { // The report ends with the first file that goes in time.
+				first := int64(1700 + 100*i)
+				w.mark.Advance(first + 350)
+				holdFrom(w, first+50)
+				w.after(t, time.Second, first, want)
+			}
 			if log := w.logged.String(); strings.Count(log, "level=WARN") != 1 {
 				t.Errorf("%s: want one warning:\n%s", reason, log)
 			}
