@@ -102,22 +102,30 @@ func (d *reportCache) anyLiveReportMatches(condition func(*clusterv1.Proxy) bool
 // askOverdueProxies asks the proxies directly whose reports are late, as the config sync nodes may be away. It also
 // asks the node of a master that was just lost: a client that is sent to a dead node stays there for 30 s.
 func (a *Announcer) askOverdueProxies(ctx context.Context) {
-	hadLostMaster := func(r *clusterv1.Route) bool {
-		if !r.GetBesideMaster() {
-			return false
-		}
-		b := a.Cluster.Broker(r.GetName())
-		return b != nil && b.Down()
-	}
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for _, r := range a.peerReports.datedReports() {
 		p, age, addr := r.report, time.Since(r.at), a.proxyAddress(r.report)
-		isDoubtful := age > overdueAge || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
+		isDoubtful := age > overdueAge || a.isBesideLostMaster(p)
 		if isDoubtful && age < 2*SilenceLimit && addr != "" && sharesRoutes(p) && !p.GetStopped() {
 			calls.Go(func() { a.refreshReportDirectly(ctx, r.withAge(), addr) })
 		}
 	}
+}
+
+// isBesideLostMaster reports whether a report claims a master that the polls no longer find. After a crash, they often
+// find its successor without a failure in between.
+func (a *Announcer) isBesideLostMaster(p *clusterv1.Proxy) bool {
+	for _, r := range p.GetRoutes() {
+		if !r.GetBesideMaster() {
+			continue
+		}
+		if b := a.Cluster.Broker(r.GetName()); b != nil {
+			belongs, isMaster := roleInGroup(b, p.GetNode())
+			return b.Down() || belongs && !isMaster
+		}
+	}
+	return false
 }
 
 // refreshReportDirectly renews p. A proxy whose machine refuses the connection counts as stopped until it reports.
