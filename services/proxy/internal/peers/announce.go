@@ -183,6 +183,9 @@ func (a *Announcer) startRound(ctx context.Context, report *clusterv1.Proxy, cal
 			if isSource {
 				a.refreshPeerReports(ctx, r)
 			}
+			if a.draining.Load() && !report.GetDraining() { // The node may have missed the round that tells of the stop.
+				r.announce(ctx, a.OwnReport())
+			}
 			r.endRound(isSource)
 		})
 	}

@@ -38,6 +38,8 @@ type idleMaster struct {
 
 	isRelease7, hasReport atomic.Bool
 	fullReports           atomic.Int64
+	isFar, knowsOfStop    atomic.Bool
+	proxy                 *peers.Announcer
 }
 
 func (m *idleMaster) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -74,6 +76,9 @@ func (m *idleMaster) serve(_ any, s grpc.ServerStream) error {
 	return nil
 }
 
+// farRound is the time of two calls to a distant node.
+const farRound = 300 * time.Millisecond
+
 func (m *idleMaster) takeReport(s grpc.ServerStream) error {
 	var req clusterv1.AnnounceRequest
 	if err := s.RecvMsg(&req); err != nil {
@@ -82,6 +87,10 @@ func (m *idleMaster) takeReport(s grpc.ServerStream) error {
 	if req.GetProxy() != nil {
 		m.fullReports.Add(1)
 		m.hasReport.Store(true)
+		m.knowsOfStop.Store(req.GetProxy().GetDraining())
+	}
+	if m.isFar.Load() {
+		backoff.Sleep(s.Context(), farRound)
 	}
 	resp := &clusterv1.AnnounceResponse{Node: &clusterv1.Node{Master: !m.demoted.Load()}}
 	switch {
@@ -117,6 +126,7 @@ func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *route.Broke
 		a := peers.NewAnnouncer(c, network.New(m), slog.New(slog.DiscardHandler))
 		a.RouteMode, a.HasAdvertisedAddress = peers.RoutesShared, func(string) bool { return false }
 		a.DescribeClassicPorts = func() *clusterv1.ClassicAccess { return nil }
+		m.proxy = a
 		var all sync.WaitGroup
 		all.Go(func() { server.Serve(m.listener) })
 		all.Go(func() { c.Run(t.Context()) })
@@ -160,6 +170,20 @@ func TestAReportIsSentInFullOnlyToANodeThatLacksIt(t *testing.T) {
 		m.isRelease7.Store(false)
 		expect("after the node's upgrade", 1, 2*rounds)
 	})
+}
+
+func TestAFarNodeLearnsOfAStopAfterThePresentRound(t *testing.T) {
+	for phase := time.Duration(0); phase < route.PollInterval; phase += farRound / 3 {
+		besideIdleMaster(t, func(t *testing.T, m *idleMaster, _ *route.Broker) {
+			m.isFar.Store(true)
+			<-time.After(phase)
+			m.proxy.BeginStop(t.Context())
+			<-time.After(farRound + time.Millisecond)
+			if !m.knowsOfStop.Load() {
+				t.Errorf("the report of a stop at %v is late", phase)
+			}
+		})
+	}
 }
 
 func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
