@@ -164,10 +164,10 @@ func successorWhenCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw 
 	return successorAddresses(own, reports, draw)
 }
 
-// fetchOtherReports returns the reports of the other proxies that a config sync node has. It returns false if no node
-// answers.
+// fetchOtherReports returns the reports of the other proxies that the config sync nodes have. It returns false if no
+// node answers.
 func (a *Announcer) fetchOtherReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
-	reports, ok := a.reportsFromAnyNode(ctx)
+	reports, ok := a.fetchAllReports(ctx)
 	own := a.OwnReport()
 	return slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, own) }), ok
 }

@@ -53,14 +53,41 @@ func respondingFirst(nodes []*registry) []*registry {
 	return append(responding, others...)
 }
 
-// reportsFromAnyNode returns the proxies' reports from the first config sync node that answers. It tries only a few, so
-// that an isolated proxy of a large cluster decides as soon as one of a small cluster.
-func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy, bool) {
-	nodes := respondingFirst(a.memberRegistries())
-	for _, r := range nodes[:min(len(nodes), sourceCount)] {
-		if reports, err := r.fetch(ctx, route.ShortTimeout); err == nil {
-			return withAges(reports), true
+// audience is equal for the nodes that hear from the same proxies.
+type audience struct {
+	reportersDigest uint64
+	olderGroup      *route.Broker // A node of release 7 has no digest, and stands for its broker group.
+}
+
+// fetchAllReports returns the proxies' newest reports from one node of each audience, or false if no node answers. It
+// gives up after a few failures, so that an isolated proxy decides as soon in a large cluster as in a small one.
+func (a *Announcer) fetchAllReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
+	return mergeReports(a.memberRegistries(), func(r *registry) ([]datedReport, error) {
+		return r.fetch(ctx, route.ShortTimeout)
+	})
+}
+
+func mergeReports(nodes []*registry, fetch func(*registry) ([]datedReport, error)) ([]*clusterv1.Proxy, bool) {
+	var merged reportCache
+	covered, failures := map[audience]bool{}, 0
+	for _, r := range respondingFirst(nodes) {
+		state := r.state()
+		heard := audience{reportersDigest: state.lastAnswer.GetReportersDigest()}
+		if state.isOfOlderRelease() {
+			heard.olderGroup = r.broker
+		}
+		if covered[heard] || failures == sourceCount || len(covered) > 0 && !state.responds() {
+			continue
+		}
+		reports, err := fetch(r)
+		if err != nil {
+			failures++
+			continue
+		}
+		covered[heard] = true
+		for _, report := range reports {
+			merged.recordDated(report)
 		}
 	}
-	return nil, false
+	return merged.reports(), len(covered) > 0
 }

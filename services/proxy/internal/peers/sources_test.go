@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"context"
 	"strconv"
 	"testing"
 	"time"
@@ -51,5 +52,36 @@ func TestContentsAreKeptWhileNodesListThem(t *testing.T) {
 	got := c.resolve([]*clusterv1.ListedReport{{Digest: 1, Age: durationpb.New(time.Second)}}, known, now)
 	if len(known) != 1 || len(got) != 1 || got[0].report != report || now.Sub(got[0].at) != time.Second {
 		t.Errorf("%d known contents give %v", len(known), got)
+	}
+}
+
+func TestANewBrokerGroupHidesNoProxy(t *testing.T) {
+	for _, described := range []*clusterv1.Node{{}, nil} { // Release 7 gives no node and no digest.
+		var nodes []*registry
+		for _, proxies := range []string{"p", "pqr"} {
+			group, answer := &route.Broker{Name: proxies}, &clusterv1.AnnounceResponse{Node: described}
+			if described != nil {
+				answer.ReportersDigest = uint64(len(proxies))
+			}
+			for range 3 {
+				nodes = append(nodes, &registry{broker: group, known: registryState{lastAnswer: answer}})
+			}
+		}
+		calls := 0
+		got, ok := mergeReports(nodes, func(r *registry) (reports []datedReport, _ error) {
+			calls++
+			for _, host := range r.broker.Name {
+				reports = append(reports, datedReport{&clusterv1.Proxy{Host: string(host)}, time.Now()})
+			}
+			return reports, nil
+		})
+		if !ok || len(got) != 3 || calls != 2 {
+			t.Errorf("%d calls have found %v", calls, got)
+		}
+		calls = 0
+		_, ok = mergeReports(nodes, func(*registry) ([]datedReport, error) { calls++; return nil, context.DeadlineExceeded })
+		if ok || calls != sourceCount {
+			t.Errorf("an isolated proxy has made %d calls; success: %t", calls, ok)
+		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 func (a *Announcer) WatchSuccessor(ctx context.Context, handOver func(map[string]string)) {
 	draw := rand.Int()
 	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, route.PollInterval) {
-		if reports, ok := a.reportsFromAnyNode(ctx); ok {
+		if reports, ok := a.fetchAllReports(ctx); ok {
 			handOver(successorAddresses(a.OwnReport(), reports, draw))
 		}
 	}
