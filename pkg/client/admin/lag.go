@@ -22,6 +22,9 @@ import (
 // lagBatch is about how many rows of each broker group a scan holds at a time. They fit into one answer of a node.
 const lagBatch = 10_000
 
+// spareRows are read beyond a small batch, so that its last reader's queues mostly need no further call.
+const spareRows = 32
+
 // LagFilter chooses rows of the lag. The zero value chooses all that any consumer group will get: a group that has an
 // offset in a topic anywhere gets all queues of that topic and of its retry topic, in every broker group.
 type LagFilter struct {
@@ -36,6 +39,9 @@ type LagFilter struct {
 	// BatchPairs, unless it is 0, ends a broker group's part of a batch after this many pairs of a topic and a consumer
 	// group. It saves work if the scan is likely to stop early.
 	BatchPairs int
+	// FirstRows, unless it is 0, is about how many rows the first batch has from all broker groups together. Later
+	// batches grow to the usual size. It saves work if the scan is likely to need no more.
+	FirstRows int
 
 	// forGuard has lite topics counted anew, and finds the queues even where no storage's address is known.
 	forGuard bool
@@ -73,8 +79,12 @@ func (c *Cluster) ScanLag(ctx context.Context, f LagFilter, visit func([]In[*con
 		return err
 	}
 	s := c.newLagScan(f)
-	for more := true; more; {
-		more = visit(s.next(ctx, lagBatch)) && !s.ended
+	limit := lagBatch
+	if f.FirstRows > 0 {
+		limit = min(limit, f.FirstRows/max(len(s.chosen), 1)+1)
+	}
+	for visit(s.next(ctx, limit)) && !s.ended {
+		limit = min(2*limit, lagBatch)
 	}
 	return c.withFailedOthers(s, s.failureOf(s.chosen))
 }
@@ -294,6 +304,9 @@ func (s *lagScan) report(ctx context.Context, b *Broker, limit int) (lagReport, 
 	req := &config.LagRequest{
 		Group: f.Group, TopicPrefix: cmp.Or(f.Topic, f.TopicPrefix), LiteTopic: f.LiteTopic,
 		IncludeUncommitted: !f.CommittedOnly, Fresh: f.forGuard,
+	}
+	if limit < lagBatch {
+		req.PageSize = int32(limit + spareRows)
 	}
 	req.StartTopic, _ = s.after.split()
 	var previous topicReader

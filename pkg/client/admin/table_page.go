@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// maxTablePageBytes bounds what Page keeps of one broker group.
+// maxTablePageBytes bounds what Page keeps of all broker groups together.
 const maxTablePageBytes = 4 << 20
 
 var errTablePageFull = errors.New("the page is full")
@@ -35,10 +35,11 @@ func (t Table[E]) Page(ctx context.Context, prefix, after string, size int) (row
 		entries []E
 		more    bool
 	}
+	share := maxTablePageBytes / max(len(t.c.Brokers()), 1)
 	parts, err := Each(ctx, t.c, withConfig(func(ctx context.Context, c *config.Client) (p part, _ error) {
 		bytes := 0
 		err := t.listVisible(ctx, c, prefix, after, func(e E) error {
-			if p.more = len(p.entries) >= max(size, 1) || bytes > maxTablePageBytes; p.more {
+			if p.more = len(p.entries) >= max(size, 1) || bytes > share; p.more {
 				return errTablePageFull
 			}
 			p.entries, bytes = append(p.entries, e), bytes+proto.Size(e)

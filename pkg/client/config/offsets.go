@@ -113,10 +113,16 @@ const (
 	largestLag = 512
 )
 
-// ListLag is Lag with all choices of the call. It sets the request's page fields.
+// ListLag is Lag with all choices of the call. It sets the request's page fields. A PageSize in the request limits the
+// first page, and each further page is twice as large.
 func (o *Offsets) ListLag(ctx context.Context, req *LagRequest, f func(*Lag) error) error {
+	size := lagPage
+	if req.GetPageSize() > 0 {
+		size = int(req.GetPageSize())
+	}
 	return pages(func(token string) ([]*Lag, string, error) {
-		req.PageToken, req.PageSize = token, int32(min(lagPage, o.c.o.MaxMessage/largestLag))
+		req.PageToken, req.PageSize = token, int32(min(size, lagPage, o.c.o.MaxMessage/largestLag))
+		size = 2 * int(req.GetPageSize())
 		resp, err := o.read.ListLag(ctx, req)
 		return resp.GetLags(), resp.GetNextPageToken(), err
 	}, f)

@@ -50,6 +50,9 @@ func scanPage[E any](
 ) (entries []E, err error) {
 	f.StartTopic, _, _ = strings.Cut(p.after, "@")
 	f.BatchPairs = p.size + defaultPageSize // The scan also passes the earlier consumer groups of its first topic.
+	if view == adminv1.LagView_LAG_VIEW_QUEUE {
+		f.FirstRows = f.BatchPairs // Each row is an entry.
+	}
 	err = c.ScanLag(ctx, f, func(rows lagRows) bool {
 		for len(rows) > 0 && len(entries) <= p.size {
 			place, n := placeIn(view, rows[0]), 1

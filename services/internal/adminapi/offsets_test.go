@@ -1,10 +1,13 @@
 package adminapi
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,14 +17,21 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/clienttest/configtest"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // offsetsOfFakes returns OffsetService for the fake broker groups a and b.
 func offsetsOfFakes(t *testing.T) (_ adminv1.OffsetServiceClient, a, b *configtest.Group) {
 	a, b = configtest.Start(t, 1), configtest.Start(t, 1)
-	c, err := admin.OpenAt(t.Context(), admin.Layout{Clustered: true, Brokers: []admin.Nodes{
-		{Name: "a", ConfigSyncs: a.Addrs()}, {Name: "b", ConfigSyncs: b.Addrs()},
-	}}, admin.Options{Timeout: time.Minute})
+	return offsetsOfGroups(t, nil, a, b), a, b
+}
+
+func offsetsOfGroups(t *testing.T, via *network.Network, groups ...*configtest.Group) adminv1.OffsetServiceClient {
+	layout := admin.Layout{Clustered: true}
+	for i, g := range groups {
+		layout.Brokers = append(layout.Brokers, admin.Nodes{Name: string(rune('a' + i)), ConfigSyncs: g.Addrs()})
+	}
+	c, err := admin.OpenAt(t.Context(), layout, admin.Options{Timeout: time.Minute, Network: via})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +41,57 @@ func offsetsOfFakes(t *testing.T) (_ adminv1.OffsetServiceClient, a, b *configte
 		t.Fatal(err)
 	}
 	t.Cleanup(stop)
-	return adminv1.NewOffsetServiceClient(conn), a, b
+	return adminv1.NewOffsetServiceClient(conn)
+}
+
+// countingSockets count the bytes that their connections receive.
+type countingSockets struct {
+	network.Sockets
+	received atomic.Int64
+}
+
+type countingConn struct {
+	net.Conn
+	received *atomic.Int64
+}
+
+func (s *countingSockets) Dial(ctx context.Context, protocol, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, protocol, address)
+	return countingConn{conn, &s.received}, err
+}
+
+func (c countingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+func TestAPageOfOffsetsReadsLittleMoreThanItShows(t *testing.T) {
+	const brokers, rows = 10, 1000
+	var groups []*configtest.Group
+	for range brokers {
+		g := configtest.Start(t, 1)
+		for i := range rows {
+			g.SetOffset(configtest.Key{Group: "g", Topic: fmt.Sprintf("t%03d", i/8), Queue: int32(i % 8)}, 0, 0)
+		}
+		groups = append(groups, g)
+	}
+	sockets := &countingSockets{}
+	api, req := offsetsOfGroups(t, network.New(sockets), groups...), &adminv1.ListConsumerOffsetsRequest{}
+	listed := 0
+	for more := true; more; more = req.GetPageToken() != "" {
+		resp, err := api.ListConsumerOffsets(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if read := int(sockets.received.Load()); listed == 0 && read > 3*proto.Size(resp) {
+			t.Errorf("%d bytes were read for a page of %d bytes", read, proto.Size(resp))
+		}
+		listed, req.PageToken, req.PageSize = listed+len(resp.GetOffsets()), resp.GetNextPageToken(), 3333
+	}
+	if listed != brokers*rows {
+		t.Errorf("the pages have %d rows, want %d", listed, brokers*rows)
+	}
 }
 
 func TestEachViewOfTheLagHasEachMessageOnce(t *testing.T) {
