@@ -63,7 +63,7 @@ func (e *episode) addBrokerGroup(ctx context.Context) error {
 // excuseNewGroup takes out of a status that the proxies list different broker groups, until all have been restarted.
 func (r *run) excuseNewGroup(status *admin.Status) {
 	status.Problems = slices.DeleteFunc(status.Problems, func(p admin.Problem) bool {
-		return r.cases.adds && !r.groupAdded.Load() && p.Code == "PROXY_ROUTES_DIFFER"
+		return r.world.AddsGroup && !r.groupAdded.Load() && p.Code == "PROXY_ROUTES_DIFFER"
 	})
 }
 

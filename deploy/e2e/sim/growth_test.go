@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -22,6 +23,9 @@ const warmUp, idleSeconds = 3 * time.Second, 5
 // sizes returns the numbers of the flag -groups, or else the given numbers.
 func sizes(t *testing.T, usual ...int) (all []int) {
 	if *groupCounts == "" {
+		if !replay.Available() { // CI would play it twice.
+			t.Skip("it needs -groups, or the test program of make simulate")
+		}
 		return usual
 	}
 	for text := range strings.SplitSeq(*groupCounts, ",") {
@@ -35,10 +39,13 @@ func sizes(t *testing.T, usual ...int) (all []int) {
 }
 
 // inZones plays a scene with broker groups of three nodes, without an archive and without traces.
-func inZones(t *testing.T, groups int, form world.Form, scene func(*stage, *meter)) {
+func inZones(t *testing.T, groups int, form world.Form, scene func(*stage, *meter), settings ...func(*world.Options)) {
 	m := newMeter()
 	onStage(t, world.InZones(groups).Name, form, func(s *stage) { scene(s, m) }, func(o *world.Options) {
 		o.Tap, o.Archive, o.Spans, o.SyncFlush, o.DiskSync = m.see, false, nil, false, 0
+		for _, set := range settings {
+			set(o)
+		}
 	})
 }
 
@@ -139,6 +146,7 @@ func TestGrowthOfIdleCosts(t *testing.T) {
 				inZones(t, n, form, func(s *stage, m *meter) { columns[i] = s.measureIdle(m) })
 			}
 			t.Log(tableOf(groups, columns))
+			checkGrowth(t, groups, columns, inProportion)
 		})
 	}
 }

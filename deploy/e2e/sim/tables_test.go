@@ -92,7 +92,11 @@ func (s *stage) await(what string, holds func() bool) {
 
 func (s *stage) awaitHealth() {
 	s.t.Helper()
-	s.await("the cluster is healthy", func() bool { return s.cluster.Status(s.t.Context()).Healthy() })
+	s.await("the cluster is healthy", func() bool {
+		status := s.cluster.Status(s.t.Context())
+		s.excuseNewGroup(status)
+		return status.Healthy()
+	})
 }
 
 // masterNow returns the master of the first broker group, or nil.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -22,6 +24,8 @@ const (
 	growingFor, newFor = 10 * time.Minute, time.Hour
 	// maxDescribed bounds the consumer groups whose members are looked up. Those with the largest lag come first.
 	maxDescribed = 100
+	// describedAtOnce bounds the concurrent lookups in one broker group.
+	describedAtOnce = 25
 )
 
 // ConsumerNotice marks a consumer group that an operator should look at. It is no fault of the cluster.
@@ -83,8 +87,8 @@ func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error)
 	}
 	now := time.Now()
 	unread := all.growing(now)
-	for _, b := range answered {
-		unread = withoutMembers(ctx, b, unread)
+	if len(answered) > 0 { // Most consumer groups have members in the first broker group, which spares the others.
+		unread = withoutMembers(ctx, answered[1:], withoutMembers(ctx, answered[:1], unread))
 	}
 	return all.notices(now, unread), c.withFailedOthers(scan, failed)
 }
@@ -98,17 +102,35 @@ func (all leftOvers) growing(now time.Time) []string {
 	return groups[:min(len(groups), maxDescribed)]
 }
 
-// withoutMembers keeps the consumer groups of which a broker group knows that no consumer works for them.
-func withoutMembers(ctx context.Context, b *Broker, groups []string) []string {
+// withoutMembers keeps the consumer groups of which each broker group knows that no consumer works for them.
+func withoutMembers(ctx context.Context, brokers []*Broker, groups []string) []string {
+	kept := make([]string, len(groups))
+	var calls errgroup.Group
+	calls.SetLimit(describedAtOnce)
+	for i, group := range groups {
+		calls.Go(func() error {
+			found, err := each(ctx, brokers, func(ctx context.Context, b *Broker) (bool, error) {
+				return b.hasConsumers(ctx, group)
+			})
+			if err == nil && !slices.ContainsFunc(found, func(has In[bool]) bool { return has.Value }) {
+				kept[i] = group
+			}
+			return nil
+		})
+	}
+	_ = calls.Wait() // A failure has left its consumer group out.
+	return slices.DeleteFunc(kept, func(group string) bool { return group == "" })
+}
+
+// hasConsumers reports whether a consumer group has members, or has lately committed an offset.
+func (b *Broker) hasConsumers(ctx context.Context, group string) (bool, error) {
 	co, err := b.Coordinator()
 	if err != nil {
-		return nil
+		return false, err
 	}
-	return slices.DeleteFunc(groups, func(group string) bool {
-		d, err := co.Describe(ctx, group)
-		commits := d.GetSinceCommit() != nil && d.GetSinceCommit().AsDuration() < silentAfter
-		return err != nil || d.GetMemberCount() > 0 || commits
-	})
+	d, err := co.Describe(ctx, group)
+	commits := d.GetSinceCommit() != nil && d.GetSinceCommit().AsDuration() < silentAfter
+	return d.GetMemberCount() > 0 || commits, err
 }
 
 // notices words the notices, by consumer group. unread are the groups whose lag grows without members.

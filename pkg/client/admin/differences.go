@@ -211,12 +211,13 @@ func differences(copies []In[tableCopy], ownNames []string) (found []tableFindin
 		Code: "TOPIC_QUEUES_DIFFER", Reason: "topics have different queues or permissions in the broker groups",
 		Remedy: "none, if that is meant; else `tandemctl topic update` sets all alike", Notice: true,
 	})
+	allTopics, allGroups := namesIn(copies, topics, own), namesIn(copies, groups, never)
 	for _, t := range active {
-		add(rights.Topic, lacking(t, copies, topics, own), Problem{
+		add(rights.Topic, lacking(t.Value.topics, allTopics), Problem{
 			Code: "TOPICS_MISSING", Reason: t.Broker + " lacks topics that others have", Notice: true,
 			Remedy: "none, if that is meant; else repeat `tandemctl topic create` or `tandemctl topic delete`",
 		})
-		add(rights.Group, lacking(t, copies, groups, never), Problem{
+		add(rights.Group, lacking(t.Value.groups, allGroups), Problem{
 			Code: "CONSUMER_GROUPS_MISSING", Reason: t.Broker + " lacks consumer groups that others have", Notice: true,
 			Remedy: "a proxy adds them when they are used; else repeat `tandemctl group create` or `tandemctl group delete`",
 		})
@@ -267,19 +268,23 @@ func unlike[E any](
 	return slices.Sorted(maps.Keys(names))
 }
 
-// lacking returns the names of the entries that others have and one broker group has not.
-func lacking[E any](
-	one In[tableCopy], copies []In[tableCopy], table func(tableCopy) map[string]*E, skip func(string) bool,
-) []string {
-	names := map[string]bool{}
+// namesIn returns the sorted names of the entries that any broker group has.
+func namesIn[E any](copies []In[tableCopy], table func(tableCopy) map[string]*E, skip func(string) bool) []string {
+	all := map[string]*E{}
 	for _, t := range copies {
-		for name := range table(t.Value) {
-			if table(one.Value)[name] == nil && !skip(name) {
-				names[name] = true
-			}
+		maps.Copy(all, table(t.Value))
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), skip)
+}
+
+// lacking returns the names that a table does not have.
+func lacking[E any](table map[string]*E, names []string) (missing []string) {
+	for _, name := range names {
+		if table[name] == nil {
+			missing = append(missing, name)
 		}
 	}
-	return slices.Sorted(maps.Keys(names))
+	return missing
 }
 
 // firstNames writes the first of a list of names, and how many follow.

@@ -220,7 +220,7 @@ func (c *Cluster) Reinstate(ctx context.Context, name string, o RetireOptions) (
 
 // permit gives topics the permission to write or takes it, unless the order of a FIFO topic is at stake.
 func (r *retiring) permit(ctx context.Context, topics []*config.Topic, write bool, out *Retirement) error {
-	const atOnce = 8 // the node saves changes that come together in one write
+	const atOnce = 64 // the node saves changes that come together in one write
 	var mu sync.Mutex
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(atOnce)

@@ -35,11 +35,15 @@ func (c *Cluster) ChangeSite(ctx context.Context, r RoleRequest, action storagev
 // brokerOfRemote returns the broker group whose storages have an address at their other site, or nil. The layout has
 // that site only while it serves.
 func (c *Cluster) brokerOfRemote(ctx context.Context, address string) *Broker {
-	for _, b := range c.Brokers() {
-		var all sync.WaitGroup
-		storages := askAll(ctx, c, &all, "storage", b.Storages, storageStatus)
-		all.Wait()
-		for _, v := range storages {
+	brokers := c.Brokers()
+	storages := make([][]diagnosis.Storage, len(brokers))
+	var all sync.WaitGroup
+	for i, b := range brokers {
+		storages[i] = askAll(ctx, c, &all, "storage", b.Storages, storageStatus)
+	}
+	all.Wait()
+	for i, b := range brokers {
+		for _, v := range storages[i] {
 			for _, remote := range v.Status.GetSite().GetOtherSite() {
 				if remote.GetAddress() == address {
 					return b

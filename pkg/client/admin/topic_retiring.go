@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -19,20 +20,27 @@ var ErrBrokerRetiring = errdefs.New(errdefs.FailedPrecondition, "BROKER_RETIRING
 // such a change of that broker group alone.
 func (c *Cluster) spareRetiring(ctx context.Context, steps []*step[*config.Topic], o ChangeOptions) error {
 	alone := len(c.Brokers()) == 1
-	for _, s := range steps {
-		creates := s.create || s.before == nil && o.Create
+	creates := func(s *step[*config.Topic]) bool { return s.create || s.before == nil && o.Create }
+	spared := make([]bool, len(steps))
+	var all sync.WaitGroup
+	for i, s := range steps {
 		after := s.after(madeTopic)
-		if after == nil && creates {
+		if after == nil && creates(s) {
 			after = madeTopic(s.entry)
 		}
 		opens := writable(after) && !writable(s.before) && rocketmq.StopsWhenRetired(s.entry.GetName())
-		matters := opens || creates && !alone
+		if matters := opens || creates(s) && !alone; matters && s.chosen && s.err == nil {
+			all.Go(func() { spared[i] = s.broker.isRetiring(ctx) })
+		}
+	}
+	all.Wait()
+	for i, s := range steps {
 		switch {
-		case !s.chosen || s.err != nil || !matters || !s.broker.isRetiring(ctx):
+		case !spared[i]:
 		case alone:
 			return ErrBrokerRetiring.With("broker", s.broker.Name).
 				WithMsg("the broker group %s is being retired, and takes no more sends", s.broker.Name)
-		case creates:
+		case creates(s):
 			s.chosen = false
 		default:
 			s.entry = proto.CloneOf(s.entry)
