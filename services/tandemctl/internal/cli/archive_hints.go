@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -22,12 +24,20 @@ func (a *app) adviseOnSearch(ctx context.Context, c *admin.Cluster) {
 	removes := func(st *client.NodeStatus) bool {
 		return st.GetPastFailure() != nil || st.GetArchive() != nil && st.GetWatermarks().GetFirstOffset() > 0
 	}
+	var found atomic.Bool
+	var all sync.WaitGroup
 	for _, b := range c.Brokers() {
-		if storages, err := b.Storage(); err == nil && operation.FindStorage(ctx, storages, removes) != nil {
-			a.advise("keys and ids are searched only on the nodes' disks. Find an archived message by its time, " +
-				"with --topic, --since and --until, or by its offset message id alone")
-			return
-		}
+		all.Go(func() {
+			if storages, err := b.Storage(); err == nil && operation.FindStorage(ctx, storages, removes) != nil {
+				found.Store(true)
+				cancel()
+			}
+		})
+	}
+	all.Wait()
+	if found.Load() {
+		a.advise("keys and ids are searched only on the nodes' disks. Find an archived message by its time, " +
+			"with --topic, --since and --until, or by its offset message id alone")
 	}
 }
 

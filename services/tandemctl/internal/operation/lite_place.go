@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
@@ -54,16 +55,18 @@ func FindLitePlace(ctx context.Context, c *admin.Cluster, parent, name string) (
 	if hashed == nil || len(queues) == 1 {
 		return hashed, nil
 	}
-	var candidates []litehome.Candidate
-	for _, broker := range slices.Sorted(maps.Keys(queues)) {
-		if queues[broker] == 0 {
-			continue
-		}
-		part, err := findPart(ctx, c, broker, rocketmq.LiteQueue(parent, name))
-		notes := func(t admin.In[*config.Topic]) bool { return config.NotesDisplaced(t.Value, broker) }
-		suspected := err != nil && (broker == hashed.Broker || slices.ContainsFunc(found, notes))
-		candidates = append(candidates, litehome.Candidate{Broker: broker, Queue: part, MayHaveQueue: suspected})
+	brokers := slices.DeleteFunc(slices.Sorted(maps.Keys(queues)), func(broker string) bool { return queues[broker] == 0 })
+	candidates := make([]litehome.Candidate, len(brokers))
+	var all sync.WaitGroup
+	for i, broker := range brokers {
+		all.Go(func() {
+			part, err := findPart(ctx, c, broker, rocketmq.LiteQueue(parent, name))
+			notes := func(t admin.In[*config.Topic]) bool { return config.NotesDisplaced(t.Value, broker) }
+			suspected := err != nil && (broker == hashed.Broker || slices.ContainsFunc(found, notes))
+			candidates[i] = litehome.Candidate{Broker: broker, Queue: part, MayHaveQueue: suspected}
+		})
 	}
+	all.Wait()
 	litehome.FetchLastSendTimes(ctx, candidates)
 	switch home, decided := litehome.ChooseHome(candidates, hashed.Broker); {
 	case !decided:
