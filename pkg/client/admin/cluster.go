@@ -38,6 +38,8 @@ type Cluster struct {
 type topology struct {
 	addresses []string
 	conns     *grpcx.Conns // of discovery and Status
+	reports   *reportCache
+	admins    sync.Map // has a client of package statusdelta for each connection to a storage
 	probes    probes
 	compared  comparison
 	ownReport func() *clusterv1.Proxy // It is nil outside of a proxy.
@@ -73,6 +75,7 @@ func open(ctx context.Context, addresses []string, o Options, find func(*Cluster
 		return nil, err
 	}
 	c := &Cluster{o: o, topology: &topology{addresses: slices.Clone(addresses), conns: conns}}
+	c.reports = newReportCache(o.Patience)
 	c.probes.open(context.WithoutCancel(ctx))
 	if err = find(c); err == nil && o.Broker != "" {
 		_, err = c.Broker(o.Broker)
@@ -110,7 +113,7 @@ func (c *Cluster) Refresh(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	l, err := s.run(ctx, c.conns, c.o)
+	l, err := s.run(ctx, c.conns, c.reports, c.o)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refreshed = time.Now()

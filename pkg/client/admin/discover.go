@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -30,9 +31,6 @@ var ErrNoNode = errdefs.New(errdefs.Unimplemented, "NOT_A_BROKER_NODE",
 // ErrWitness says that the process at an address is a witness only.
 var ErrWitness = errdefs.New(errdefs.Unimplemented, "WITNESS_ONLY", "a witness without a log answers there").
 	WithRemedy("name the nodes of a broker group, or a proxy")
-
-// maxAsked bounds the addresses that one discovery asks.
-const maxAsked = 4096
 
 // Discover finds the nodes that the addresses lead to. An address is host:port, or NAME/host:port for a node of the
 // broker group NAME, which then is known also while it is down.
@@ -58,7 +56,7 @@ func Discover(ctx context.Context, addresses []string, o Options) (Layout, error
 	if err != nil {
 		return Layout{}, err
 	}
-	return s.run(ctx, conns, o)
+	return s.run(ctx, conns, newReportCache(o.Patience), o)
 }
 
 // survey is what was asked for, and what the nodes have said so far.
@@ -113,7 +111,7 @@ func appendNew(list []string, more ...string) []string {
 }
 
 // run asks each address as soon as an answer names it, so that silent nodes are waited for side by side.
-func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout, error) {
+func (s *survey) run(ctx context.Context, conns *grpcx.Conns, reports *reportCache, o Options) (Layout, error) {
 	type reply struct {
 		addr string
 		said *clusterv1.DescribeResponse
@@ -126,13 +124,12 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 	// The first answer is waited for longer: without one there is nothing to go on with.
 	first, hurry := context.WithTimeout(ctx, min(3*o.Patience, o.Timeout))
 	defer hurry()
-	replies, asked, pending := make(chan reply), map[string]bool{}, 0
+	replies, leads, pending := make(chan reply), newLeads(), 0
 	ask := func(ctx context.Context, limit time.Duration, addresses []string) {
 		for _, addr := range addresses {
-			if asked[addr] || len(asked) >= maxAsked {
+			if !leads.take(addr) {
 				continue
 			}
-			asked[addr] = true
 			pending++
 			if said := s.answers[addr]; said != nil { // A proxy knows its own answer.
 				asking.Go(func() { replies <- reply{addr, said, nil} })
@@ -142,7 +139,7 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 				o.awaitNames(ctx, addr)
 				ctx, cancel := context.WithTimeout(ctx, limit)
 				defer cancel()
-				said, err := describe(ctx, conns, addr)
+				said, err := describe(ctx, conns, reports, addr)
 				replies <- reply{addr, said, err}
 			})
 		}
@@ -153,14 +150,15 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 		r := <-replies
 		if r.err != nil {
 			s.failures[r.addr] = r.err
-			ask(ctx, o.Patience, s.place().named)
+			ask(ctx, o.Patience, s.next(leads))
 			continue
 		}
 		s.answers[r.addr] = r.said
+		leads.note(r.addr, r.said)
 		if stragglers == nil {
 			stragglers = time.AfterFunc(o.Patience, hurry)
 		}
-		ask(ctx, o.Patience, slices.Concat(s.also, s.place().named))
+		ask(ctx, o.Patience, slices.Concat(s.also, s.next(leads)))
 	}
 	if stragglers == nil {
 		return Layout{}, s.failure()
@@ -169,6 +167,14 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 	s.given = slices.DeleteFunc(s.given, func(addr string) bool { return errors.Is(s.failures[addr], ErrWitness) })
 	maps.DeleteFunc(s.failures, func(_ string, err error) bool { return errors.Is(err, ErrWitness) })
 	return s.place().layout(), ctx.Err()
+}
+
+// next returns the addresses that the answers lead to. It spares the placing if that can find no new address.
+func (s *survey) next(l *leads) []string {
+	if len(l.open) == 0 {
+		return nil
+	}
+	return s.place().named
 }
 
 func (s *survey) failure() error {
@@ -180,12 +186,14 @@ func (s *survey) failure() error {
 }
 
 // describe asks what answers at an address.
-func describe(ctx context.Context, conns *grpcx.Conns, addr string) (*clusterv1.DescribeResponse, error) {
+func describe(
+	ctx context.Context, conns *grpcx.Conns, reports *reportCache, addr string,
+) (*clusterv1.DescribeResponse, error) {
 	conn, err := conns.Get(addr)
 	if err != nil {
 		return nil, err
 	}
-	said, err := describeOn(ctx, conn)
+	said, err := reports.describe(ctx, conn)
 	if nodes.IsWrongService(err) {
 		said, err = describeReleased(ctx, conn)
 	}
@@ -199,12 +207,21 @@ func describe(ctx context.Context, conns *grpcx.Conns, addr string) (*clusterv1.
 		n.Address, n.Beside = seenFrom(addr, n.GetAddress()), seenFrom(addr, n.GetBeside())
 		n.Peers = allSeenFrom(addr, n.GetPeers())
 	}
-	for _, p := range said.GetProxies() {
-		for _, r := range p.GetRoutes() {
-			r.Storages, r.ConfigSyncs = allSeenFrom(addr, r.GetStorages()), allSeenFrom(addr, r.GetConfigSyncs())
+	if said.GetKind() == proxyKind { // Of a config sync node's reports, the placing converts the ones that it uses.
+		for i, p := range said.GetProxies() {
+			said.Proxies[i] = reportSeenFrom(addr, p)
 		}
 	}
 	return said, nil
+}
+
+// reportSeenFrom returns a copy of a report, with the nodes' addresses as seenFrom gives them.
+func reportSeenFrom(asked string, report *clusterv1.Proxy) *clusterv1.Proxy {
+	report = proto.CloneOf(report)
+	for _, r := range report.GetRoutes() {
+		r.Storages, r.ConfigSyncs = allSeenFrom(asked, r.GetStorages()), allSeenFrom(asked, r.GetConfigSyncs())
+	}
+	return report
 }
 
 // explainSilence makes an error name the node, and a timeout say that the node was silent.

@@ -70,7 +70,7 @@ type placedGroup struct {
 	log     uint64             // of its given and listed nodes; a node that they name must have it too
 }
 
-// placing sorts the answers of a survey into broker groups. It is made anew after each answer, and calls no node.
+// placing sorts the answers of a survey into broker groups. It is made anew as answers arrive, and calls no node.
 type placing struct {
 	*survey
 
@@ -171,14 +171,17 @@ func (p *placing) proxies() (all []*clusterv1.Proxy) {
 	if p.withinProxy() { // It takes its cluster key to no address that only a report names.
 		return all
 	}
+	reporterOf := map[*clusterv1.Proxy]string{}
 	for _, addr := range p.reporters {
 		if !slices.Contains(p.also, addr) || p.besideGiven(addr) {
-			reports = append(reports, p.answers[addr].GetProxies()...)
+			for _, report := range p.answers[addr].GetProxies() {
+				reports, reporterOf[report] = append(reports, report), addr
+			}
 		}
 	}
 	for _, proxy := range newestReports(reports) {
 		if proxy.GetAge().AsDuration() <= proxySilence {
-			all = append(all, proxy)
+			all = append(all, reportSeenFrom(reporterOf[proxy], proxy))
 		}
 	}
 	return all

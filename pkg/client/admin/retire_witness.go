@@ -19,7 +19,7 @@ func (c *Cluster) pairsOfWitness(ctx context.Context, r *retiring) []string {
 		addresses = append(addresses, b.Storages...)
 	}
 	var all sync.WaitGroup
-	storages := askAll(ctx, c, &all, "storage", addresses, storageStatus)
+	storages := askAll(ctx, c, &all, "storage", addresses, c.storageStatus)
 	all.Wait()
 	return witnessedAt(r.broker.Storages, storages, time.Now())
 }

@@ -138,7 +138,7 @@ func (c *Cluster) findStorageByID(ctx context.Context, id int64) (*Broker, strin
 		return nil, "", errdefs.As(err).WithField("broker")
 	}
 	var all sync.WaitGroup
-	storages := askAll(ctx, c, &all, "storage", b.Storages, storageStatus)
+	storages := askAll(ctx, c, &all, "storage", b.Storages, c.storageStatus)
 	all.Wait()
 	var found []string
 	var silence error

@@ -39,7 +39,7 @@ func (c *Cluster) brokerOfRemote(ctx context.Context, address string) *Broker {
 	storages := make([][]diagnosis.Storage, len(brokers))
 	var all sync.WaitGroup
 	for i, b := range brokers {
-		storages[i] = askAll(ctx, c, &all, "storage", b.Storages, storageStatus)
+		storages[i] = askAll(ctx, c, &all, "storage", b.Storages, c.storageStatus)
 	}
 	all.Wait()
 	for i, b := range brokers {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -18,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/statusdelta"
 )
 
 // Status is a cluster at one moment.
@@ -115,11 +117,11 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	var all sync.WaitGroup
 	describers := slices.Clone(c.Layout().Proxies)
 	for i, b := range brokers {
-		storages[i] = askAll(ctx, c, &all, "storage", slices.Sorted(slices.Values(b.Storages)), storageStatus)
+		storages[i] = askAll(ctx, c, &all, "storage", slices.Sorted(slices.Values(b.Storages)), c.storageStatus)
 		s.Brokers[i].ConfigSyncs = askAll(ctx, c, &all, "config", slices.Sorted(slices.Values(b.ConfigSyncs)), configStatus)
 		s.Brokers[i].Name, describers = b.Name, append(describers, b.ConfigSyncs...)
 	}
-	described := askAll(ctx, c, &all, "describe", describers, describeOn)
+	described := askAll(ctx, c, &all, "describe", describers, c.reports.describe)
 	s.Ledger = askAll(ctx, c, &all, "ledger", c.o.Ledger, ledgerStatus)
 	all.Wait()
 	s.At = time.Now()
@@ -139,7 +141,7 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 		reports = append(reports, d.Status.GetProxies()...)
 	}
 	for _, report := range newestReports(reports) {
-		s.Proxies = append(s.Proxies, proxyStatus(report))
+		s.Proxies = append(s.Proxies, proxyStatus(proto.CloneOf(report)))
 	}
 	s.examineProxies()
 	s.examineSilentProxies(c.Layout().silentProxies)
@@ -248,8 +250,11 @@ func askAll[S any](
 	return nodes
 }
 
-func storageStatus(ctx context.Context, conn *grpc.ClientConn) (*client.NodeStatus, error) {
-	return storagev1.NewStorageAdminServiceClient(conn).Status(ctx, &storagev1.StatusRequest{})
+// storageStatus fetches a storage's epochs only when they have changed.
+func (c *Cluster) storageStatus(ctx context.Context, conn *grpc.ClientConn) (*client.NodeStatus, error) {
+	kept, _ := c.admins.LoadOrStore(conn, statusdelta.NewClient(conn))
+	storage, _ := kept.(storagev1.StorageAdminServiceClient) // The map has no other type.
+	return storage.Status(ctx, &storagev1.StatusRequest{})
 }
 
 func configStatus(ctx context.Context, conn *grpc.ClientConn) (*config.NodeStatus, error) {
@@ -258,10 +263,6 @@ func configStatus(ctx context.Context, conn *grpc.ClientConn) (*config.NodeStatu
 
 func ledgerStatus(ctx context.Context, conn *grpc.ClientConn) (*ledger.NodeStatus, error) {
 	return ledgerv1.NewLedgerAdminServiceClient(conn).Status(ctx, &ledgerv1.StatusRequest{})
-}
-
-func describeOn(ctx context.Context, conn *grpc.ClientConn) (*clusterv1.DescribeResponse, error) {
-	return clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
 }
 
 // outline fills in what follows from the answers of the group's nodes.

@@ -64,7 +64,7 @@ func table() map[string]string {
 		"pkg/service/servicetest":               "service spawn telemetry testkit",
 		"pkg/client":                            "network packedbatch turn client/roster client/internal/nodes client/internal/attempt client/internal/share client/internal/stream client/internal/watchdog grpcx gen backoff rocketmq rocketmq/record",
 		"pkg/human":                             "client/config gen",
-		"pkg/client/admin":                      "grpcx/authz rights network nearest receipt rocketmq/compression rocketmq/record client client/admin/diagnosis client/config client/coordinator client/ledger client/internal/nodes human rocketmq grpcx backoff gen",
+		"pkg/client/admin":                      "grpcx/authz rights network nearest receipt rocketmq/compression rocketmq/record client client/admin/diagnosis client/config client/coordinator client/ledger client/internal/nodes statusdelta human rocketmq grpcx backoff gen",
 		"pkg/client/admin/diagnosis":            "human client client/config client/ledger backoff version gen",
 		"pkg/client/config":                     "network rocketmq client/roster client/internal/nodes client/internal/attempt client/internal/watchdog grpcx gen backoff",
 		"pkg/client/consumer":                   "client client/config client/coordinator client/internal/nodes backoff",

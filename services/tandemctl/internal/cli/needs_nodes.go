@@ -53,7 +53,8 @@ func (a *app) describeAny(
 		asking.Go(func() {
 			conn, err := conns.Get(address)
 			if err == nil {
-				answers[i], err = clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
+				req := &clusterv1.DescribeRequest{ByDigest: true, OnlyDigests: true} // Only a proxy's own report is needed.
+				answers[i], err = clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, req)
 			}
 			if errs[i] = err; !isUnanswered(err) {
 				cancel()
