@@ -174,13 +174,17 @@ REPLAY ?= 1
 
 # The changed runtime has all packages compiled anew.
 .PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 DISTANCE=far FORCED=1 TWICE=1 REPLAY=0).
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby,5x3 FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 DISTANCE=far FORCED=1 TWICE=1 REPLAY=0).
 	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
 	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
 	  go test -c -vet=off -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
 	  $(if $(filter 1,$(ORDINARY)),-ordinary) -distance $(or $(DISTANCE),mixed)
+
+.PHONY: simulate-growth
+simulate-growth: ## Tables of what idle nodes and an operator's tasks cost with more broker groups; then one is added (BROKERS=1,5,20 TOPICS=1000; 10 minutes).
+	@go test -vet=off -count=1 -timeout 0 -v ./deploy/e2e/sim -run TestGrowth -groups $(or $(BROKERS),1$(comma)5$(comma)20) -topics $(or $(TOPICS),1000)
 
 .PHONY: simulate-mutants
 simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
@@ -287,7 +291,7 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 
 ##@ Continuous integration
 
-NIGHTLY := nightly-simulate nightly-procedures nightly-compose nightly-pauses
+NIGHTLY := nightly-simulate nightly-zones nightly-procedures nightly-compose nightly-pauses
 
 # A scene that lacks a tool fails here, where it would else be skipped.
 ci-code ci-system ci-processes $(NIGHTLY): export TANDEM_TEST_STRICT := 1
@@ -338,11 +342,14 @@ ci-processes:
 	@.ci/stage parity $(MAKE) -o build parity FORM=broker SEED=2 COUNT=24 TESTFLAGS=-short
 
 .PHONY: nightly $(NIGHTLY)
-nightly: ## What takes too long for ci: the four targets below, each also after another one has failed.
+nightly: ## What takes too long for ci: the five targets below, each also after another one has failed.
 	@code=0; for part in $(NIGHTLY); do .ci/stage $$part $(MAKE) $$part || code=1; done; exit $$code
 
 nightly-simulate: ## The simulation with three seeds that are made from today's date (SEEDS=1-20).
 	@today=$$(date -u +%y%m%d); $(MAKE) simulate SEEDS=$(or $(SEEDS),$${today}1-$${today}3)
+
+nightly-zones: ## Five simulated broker groups lose one zone of three, in both forms (LAYOUT=20x3 SEEDS=1).
+	@$(MAKE) simulate ORDINARY=1 FAULTS=zone-loss DISTANCE=near DURATION=1s LAYOUT=$(or $(LAYOUT),5x3) SEEDS=$(or $(SEEDS),$$(date -u +%y%m%d))
 
 nightly-procedures: procedures ## All procedures.
 

@@ -59,8 +59,8 @@ func (s *stage) fillTables(ctx context.Context, b *admin.Broker) (none struct{},
 		})
 	}
 	err := calls.Wait()
-	if err == nil {
-		_, err = tables.Offsets().CommitBatch(ctx, offsets, true)
+	for batch := range slices.Chunk(offsets, 1000) {
+		err = errors.Join(err, errorOf(tables.Offsets().CommitBatch(ctx, batch, true)))
 	}
 	return none, err
 }

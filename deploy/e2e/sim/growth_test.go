@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
@@ -88,7 +90,13 @@ func (s *stage) measureIdle(m *meter) []figure {
 	if s.Form == world.Services {
 		figures = append(figures, idleFigures("proxy", s.world.Proxies, idle)...)
 	}
-	operator := s.world.Net.NewHost()
+	return append(figures, s.measureStatus(m))
+}
+
+// measureStatus counts the calls of a new process. Its bytes may grow with the nodes, and with the reports that it shows.
+func (s *stage) measureStatus(m *meter) figure {
+	const bytesOfNode, bytesPerShownByte = 6000, 3
+	operator, bound := s.world.Net.NewHost(), bytesOfNode*s.Layout.Groups*s.Layout.Nodes
 	used := m.during(func() {
 		s.cluster = s.discover(operator)
 		status := s.cluster.Status(s.t.Context())
@@ -96,11 +104,18 @@ func (s *stage) measureIdle(m *meter) []figure {
 			s.t.Errorf("the status has %d broker groups and %d proxies, and says: %s",
 				len(status.Brokers), len(status.Proxies), problemsOf(status))
 		}
+		for _, p := range status.Proxies {
+			bound += bytesPerShownByte * proto.Size(p.Report)
+		}
 		_, err := s.cluster.ConsumerNotices(s.t.Context())
 		s.check(err)
 	})
-	return append(figures, figure{"status: calls", float64(used.sent[operator.Addr].calls)},
-		figure{"status: kB received", float64(used.received[operator.Addr].bytes) / 1000})
+	report, received := s.t.Logf, used.received[operator.Addr].bytes
+	if received > bound {
+		report = s.t.Errorf
+	}
+	report("a status of the layout %s receives %d bytes, and the bound is %d", s.Layout.Name, received, bound)
+	return figure{"status: calls", float64(used.sent[operator.Addr].calls)}
 }
 
 // tableOf has a column for each number of broker groups.
@@ -147,6 +162,11 @@ func TestGrowthOfIdleCosts(t *testing.T) {
 			}
 			t.Log(tableOf(groups, columns))
 			checkGrowth(t, groups, columns, inProportion)
+			const manyGroups, mostKB = 20, 250
+			last := len(groups) - 1
+			if sent := columns[last][0]; inProportion(sent.value, groups[last], manyGroups) > mostKB && groups[last] > 2 {
+				t.Errorf("%s: %.0f may become more than %d with %d broker groups", sent.name, sent.value, mostKB, manyGroups)
+			}
 		})
 	}
 }

@@ -29,12 +29,16 @@ func InZones(groups int) Layout {
 	return Layout{Name: fmt.Sprint(groups, "x3"), Groups: groups, Nodes: 3, Required: 1, Failover: true, Zones: true}
 }
 
-// separateProxies returns the number of machines that have only a proxy, in the form Services.
-func (l Layout) separateProxies() int {
-	if l.Zones {
-		return 2 * l.Nodes
+// separateProxies returns the names of the machines that have only a proxy.
+func (l Layout) separateProxies(form Form) []string {
+	switch {
+	case form == Brokers:
+		return nil
+	case l.Zones: // The name p0 belongs to a node of broker-p.
+		return []string{"proxy0", "proxy1", "proxy2", "proxy3", "proxy4", "proxy5"}
+	default:
+		return []string{"p0", "p1"}
 	}
-	return 2
 }
 
 // Layouts are all that can be played, except for the layouts of InZones.

@@ -122,8 +122,8 @@ func New(o Options) *World {
 			}
 		}
 	}
-	for o.Form == Services && len(w.Proxies) < o.Layout.separateProxies() {
-		m := w.newMachine(fmt.Sprint("p", len(w.Proxies)))
+	for _, name := range o.Layout.separateProxies(o.Form) {
+		m := w.newMachine(name)
 		m.install("proxy", func() program { return w.proxy(m) })
 		w.Proxies = append(w.Proxies, m)
 	}
