@@ -96,6 +96,28 @@ func (d *Discovery) SelfAndProxies() *clusterv1.DescribeResponse {
 	return resp
 }
 
+// DescribeOther asks another process to describe itself. A config sync node leaves out the reports that this node has.
+func (d *Discovery) DescribeOther(
+	ctx context.Context, other clusterv1.DiscoveryServiceClient,
+) (*clusterv1.DescribeResponse, error) {
+	own, err := d.Describe(ctx, &clusterv1.DescribeRequest{ByDigest: true, OnlyDigests: true})
+	if err != nil {
+		return nil, err
+	}
+	req := &clusterv1.DescribeRequest{ByDigest: true}
+	for _, listed := range own.GetListedReports() {
+		req.KnownDigests = append(req.KnownDigests, listed.GetDigest())
+	}
+	resp, err := other.Describe(ctx, req)
+	for _, listed := range resp.GetListedReports() {
+		if p := proto.CloneOf(listed.GetProxy()); p != nil {
+			p.Age = listed.GetAge()
+			resp.Proxies = append(resp.Proxies, p)
+		}
+	}
+	return resp, err
+}
+
 // HasOlderProxy reports whether a proxy of release 5 or older may be running.
 func (d *Discovery) HasOlderProxy() bool {
 	d.mu.Lock()

@@ -42,7 +42,7 @@ type nodeDescription = clusterv1.DescribeResponse
 type LiteUpgradeGate struct {
 	// DescribeSelf describes this node and the proxies that it knows.
 	DescribeSelf func() *nodeDescription
-	// DescribeNode asks the process at an address.
+	// DescribeNode asks the process at an address. It may leave out the reports that this node has too.
 	DescribeNode func(ctx context.Context, addr string) (*nodeDescription, error)
 	// PeerAddrs are the other config sync nodes of the broker group.
 	PeerAddrs []string

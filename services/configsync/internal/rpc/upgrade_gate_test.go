@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
@@ -109,4 +110,30 @@ func TestTheOutageOfAnUpgradedPeerLeavesTheGateOpen(t *testing.T) {
 		restarted.HasLiteEntries = func() bool { return true }
 		expect(t, restarted, "")
 	})
+}
+
+// otherNode is a client of a Discovery.
+type otherNode struct{ *Discovery }
+
+func (n otherNode) Describe(
+	ctx context.Context, req *clusterv1.DescribeRequest, _ ...grpc.CallOption,
+) (*nodeDescription, error) {
+	return n.Discovery.Describe(ctx, req)
+}
+
+func TestASurveyFetchesOnlyTheReportsThatTheNodeLacks(t *testing.T) {
+	nodeWith := func(proxies ...string) *Discovery {
+		d := NewDiscovery(func() *clusterv1.Node { return &clusterv1.Node{} })
+		for _, listen := range proxies {
+			req := &clusterv1.AnnounceRequest{Proxy: &clusterv1.Proxy{Listen: listen}}
+			if _, err := d.Announce(t.Context(), req); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return d
+	}
+	said, err := nodeWith(":1").DescribeOther(t.Context(), otherNode{nodeWith(":1", ":2")})
+	if got := said.GetProxies(); len(got) != 1 || got[0].GetListen() != ":2" || got[0].GetAge() == nil {
+		t.Errorf("got %v, %v", got, err)
+	}
 }
