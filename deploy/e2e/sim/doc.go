@@ -211,6 +211,18 @@
 //
 // If the layout does not bear a step, puts must work 15 s after its end.
 //
+// # Many broker groups
+//
+// The layouts `1x3` to `26x3` have that many broker groups of three nodes in three zones, and six separate proxies in
+// the form `services`. They are played only if LAYOUT names them. Their ordinary day has the further step `zone-loss`: a
+// zone with masters loses power for 80 s. `make nightly-zones` plays it with five broker groups. Twenty need seconds of
+// CPU time for each simulated second. The flag `-brief` shortens the waits for clients and the outage for them:
+//
+//	bin/sim.test -test.run Seed -seed 1 -layout 20x3 -ordinary -brief -faults zone-loss -distance near -duration 1s
+//
+// `make simulate-growth` prints the bytes, calls and connections of idle machines, and the round trips and calls of an
+// operator's tasks. It fails if they grow faster than the cluster. CI makes that comparison with up to four groups.
+//
 // # Disasters
 //
 // A disaster is a script that takes a whole episode, while the applications and the operator go on. The layout

@@ -71,7 +71,7 @@ func chooseSteps(names []string, layout world.Layout) (chosen []step, _ error) {
 // each of them.
 func (r *run) playOrdinaryDay(ctx context.Context) bool {
 	end := time.Now().Add(r.Duration)
-	time.Sleep(time.Until(r.allow("the start", impact{at: time.Now(), membersChange: true})))
+	r.awaitClients(time.Until(r.allow("the start", impact{at: time.Now(), membersChange: true})))
 	for n := 0; n == 0 || time.Now().Before(end); n++ {
 		if n%len(r.steps) == 0 {
 			r.dice.Shuffle(len(r.steps), func(a, b int) { r.steps[a], r.steps[b] = r.steps[b], r.steps[a] })
@@ -81,6 +81,15 @@ func (r *run) playOrdinaryDay(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+// awaitClients leaves the clients their time. A brief day goes on sooner, so it misses a client that recovers too late.
+func (r *run) awaitClients(needed time.Duration) {
+	const briefWait = 6 * time.Second
+	if r.Brief {
+		needed = min(needed, briefWait)
+	}
+	time.Sleep(needed)
 }
 
 // playStep returns when the cluster is healthy and all that the step allows has ended, or reports false.
@@ -99,7 +108,7 @@ func (e *episode) playStep(ctx context.Context, s step) bool {
 	if !e.recover(ctx, nil) {
 		return false
 	}
-	time.Sleep(max(time.Until(over), classicMoveTime)) // Each client has then read its route again.
+	e.awaitClients(max(time.Until(over), classicMoveTime)) // Each client has then read its route again.
 	e.settle()
 	for _, g := range e.world.Groups {
 		begun, pause := e.countEpochs(ctx, g)-epochs[g], e.now.viewOf(g).longestPause
@@ -184,7 +193,7 @@ func (e *episode) loseZone(ctx context.Context, g *world.Group) impact {
 		puts.Go(func() { e.demandPut(ctx, g, max(cost.pauses[g], plannedPause)) })
 	}
 	puts.Wait()
-	time.Sleep(longestBound)
+	e.awaitClients(longestBound)
 	e.heal(h)
 	return cost
 }

@@ -34,6 +34,8 @@ type Options struct {
 	Duration time.Duration
 	// Ordinary plays an ordinary day in place of episodes.
 	Ordinary bool
+	// Brief shortens the waits for clients on an ordinary day, for a cluster that takes long to simulate.
+	Brief bool
 	// Faults names the kinds of faults, or the steps of an ordinary day, that are played; empty: all.
 	Faults []string
 	// AtOnce limits the faults of an episode; 0: four.

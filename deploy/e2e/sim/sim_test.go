@@ -24,6 +24,7 @@ var (
 	duration   = flag.Duration("duration", 10*time.Minute, "the simulated time within which episodes begin")
 	faultNames = flag.String("faults", "", "the kinds of faults, with commas; empty: all")
 	ordinary   = flag.Bool("ordinary", false, "play an ordinary day, whose steps -faults names")
+	brief      = flag.Bool("brief", false, "shorten the waits for clients on an ordinary day")
 	resultFile = flag.String("result", "", "a file for the result, as JSON")
 )
 
@@ -79,7 +80,7 @@ func TestSeed(t *testing.T) {
 	if *seed == 0 {
 		t.Skip("it needs -seed")
 	}
-	o := Options{Seed: *seed, Duration: *duration, Ordinary: *ordinary, Timeline: os.Stdout}
+	o := Options{Seed: *seed, Duration: *duration, Ordinary: *ordinary, Brief: *brief, Timeline: os.Stdout}
 	o.Faults = strings.FieldsFunc(*faultNames, func(r rune) bool { return r == ',' })
 	var err error
 	if o.Distance, err = FindDistance(*distance); err != nil {

@@ -30,6 +30,7 @@ type conn struct {
 	readBy, writeBy time.Time
 	reading         bool          // a Read waits for wake
 	wake            *time.Timer   // fires when that Read must look again
+	wakeAt          time.Time     // when wake fires for that Read; zero: it is not set
 	writeFailed     chan struct{} // wakes that Read without the clock; it may be nil
 	closed          bool
 	ended           bool // it sends nothing more
@@ -67,9 +68,10 @@ func (c *conn) arm() {
 	}
 	if at.IsZero() {
 		c.wake.Stop()
-	} else {
+	} else if !at.Equal(c.wakeAt) { // A change of a running timer makes the runtime visit all timers of the bubble.
 		c.wake.Reset(time.Until(at))
 	}
+	c.wakeAt = at
 }
 
 func (c *conn) reset(at time.Time) {
@@ -124,7 +126,7 @@ func (c *conn) take(b []byte) (n int) {
 
 // await gives up the lock until something may have changed.
 func (c *conn) await() {
-	c.reading = true
+	c.reading, c.wakeAt = true, time.Time{}
 	c.arm()
 	if c.writeFailed == nil && !replay.Available() {
 		c.writeFailed = make(chan struct{}, 1)
