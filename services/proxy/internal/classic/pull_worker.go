@@ -10,7 +10,7 @@ import "time"
 func (s *Server) initPullLimits() {
 	workers := s.opts.MaxMemory / 8 / requestCost
 	live, lagging := &dividedBudget{size: workers}, &dividedBudget{size: workers}
-	window := &dividedBudget{size: backlogWindow}
+	window := &dividedBudget{size: backlogWindow, startsSlowly: true}
 	for _, b := range s.brokers {
 		b.liveWorkers, b.laggingWorkers, b.backlogWindow = live.newShare(), lagging.newShare(), window.newShare()
 	}

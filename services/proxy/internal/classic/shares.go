@@ -12,6 +12,9 @@ import (
 // took while it was alone, so the others may together exceed the budget by half, and each may always take one amount.
 type dividedBudget struct {
 	size int64
+	// startsSlowly makes a share begin as if all broker groups used the budget, and grow by what it gives back. Of many
+	// groups that begin together, the first would otherwise start more reads than its part of a link can carry.
+	startsSlowly bool
 
 	mu     sync.Mutex // It guards the following fields, and all shares.
 	used   int64
@@ -21,9 +24,10 @@ type dividedBudget struct {
 
 // budgetShare is a broker group's part of a dividedBudget. Its methods may be called concurrently.
 type budgetShare struct {
-	budget  *dividedBudget
-	used    int64
-	waiting list.List // It has a *budgetClaim for each waiter, the oldest first.
+	budget    *dividedBudget
+	used      int64
+	givenBack int64     // It counts from the time when the share was last idle.
+	waiting   list.List // It has a *budgetClaim for each waiter, the oldest first.
 }
 
 type budgetClaim struct {
@@ -38,11 +42,20 @@ func (b *dividedBudget) newShare() *budgetShare {
 	return s
 }
 
+// limitLocked returns how much a share that is in use may hold.
+func (s *budgetShare) limitLocked() int64 {
+	b := s.budget
+	if b.startsSlowly {
+		return min(b.size/b.users, b.size/int64(len(b.shares))+s.givenBack)
+	}
+	return b.size / b.users
+}
+
 func (s *budgetShare) tryTakeLocked(amount int64) bool {
 	b := s.budget
 	if s.used == 0 {
 		b.users++
-	} else if s.used+amount > b.size/b.users || b.used+amount > b.size*3/2 {
+	} else if s.used+amount > s.limitLocked() || b.used+amount > b.size*3/2 {
 		return false
 	}
 	s.used += amount
@@ -96,10 +109,14 @@ func (s *budgetShare) give(amount int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= amount
+	s.givenBack += amount
 	if s.used -= amount; s.used == 0 {
 		b.users--
 	}
 	s.grantLocked() // If it still has waiters, it must count as a user before the others get more.
+	if s.used == 0 {
+		s.givenBack = 0
+	}
 	for _, other := range b.shares {
 		other.grantLocked()
 	}

@@ -27,7 +27,7 @@ func TestTwentyBrokerGroupsShareOneWindowEvenly(t *testing.T) {
 		}
 	}
 	for range 1000 {
-		if len(underWay)*read > 2*backlogWindow {
+		if len(underWay)*read > backlogWindow {
 			t.Fatalf("%d bytes are under way", len(underWay)*read)
 		}
 		ended := underWay[0]
@@ -39,6 +39,19 @@ func TestTwentyBrokerGroupsShareOneWindowEvenly(t *testing.T) {
 		if got := b.backlogWindow.used / read; got != backlogWindow/20/read {
 			t.Errorf("broker group %d has %d reads under way", i, got)
 		}
+	}
+}
+
+func TestABrokerGroupAloneGrowsIntoTheWholeWindow(t *testing.T) {
+	share := serverOfGroups(20).brokers[0].backlogWindow
+	for range 100 {
+		share.takeLater(minPullBytes, func() {})
+	}
+	for range backlogWindow / minPullBytes {
+		share.give(minPullBytes)
+	}
+	if share.used != backlogWindow {
+		t.Errorf("%d bytes are under way", share.used)
 	}
 }
 
