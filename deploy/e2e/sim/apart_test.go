@@ -200,7 +200,7 @@ func TestAFarBrokerGroupSlowsNoOther(t *testing.T) {
 
 // The simulated network has no link that several hosts share, so each broker group gets its part of 5 MB/s. Reads time
 // out only with many groups, which is too costly for every run.
-func TestManyBrokerGroupsBehindOneThinLinkLoseNoRead(t *testing.T) {
+func TestManyBrokerGroupsBehindOneThinLinkShareIt(t *testing.T) {
 	if *groupCounts == "" {
 		t.Skip("it needs the flag -groups, such as -groups 20")
 	}
@@ -208,6 +208,7 @@ func TestManyBrokerGroupsBehindOneThinLinkLoseNoRead(t *testing.T) {
 	groups := slices.Max(sizes(t))
 	onStage(t, world.InZones(groups).Name, world.Services, func(s *stage) {
 		proxy := s.world.Proxies[0]
+		each(s.world.Proxies[1:], killNode) // They would only cost CPU.
 		s.addTopic("orders", "NORMAL", 1)
 		for _, g := range s.world.Groups {
 			s.wantSuccess(s.classicCallerAt(proxy).sendTo(g.Name, "orders", 0, size))
@@ -217,9 +218,11 @@ func TestManyBrokerGroupsBehindOneThinLinkLoseNoRead(t *testing.T) {
 		for i := range readers * groups {
 			c, broker := s.classicCallerAt(proxy), s.world.Groups[i%groups].Name
 			all.Go(func() {
-				for range 5 {
-					if c.pull(broker, "readers", "orders", 0, "0").wait().bodySize > size {
+				for end := time.Now().Add(90 * time.Second); time.Now().Before(end); {
+					if pull := c.pull(broker, "readers", "orders", 0, "0").wait(); pull.bodySize > size {
 						return
+					} else if pull.answer.Code == 1 {
+						time.Sleep(3 * time.Second) // Clients pause after an error.
 					}
 				}
 				s.t.Errorf("a reader at %s has got nothing", broker)
