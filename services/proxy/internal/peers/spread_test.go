@@ -106,3 +106,14 @@ func TestRoutesAgreeWithAProxyOfRelease7(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoppingProxyOfRelease7StillPreventsTheSpreading(t *testing.T) {
+	all := proxiesOfGroups(3, 4)
+	all[2].Classic.SpreadsBrokerGroups, all[2].Draining = false, true
+	for _, stopped := range []bool{false, true} {
+		all[2].Stopped = stopped
+		if got := NewView(all[0], all[1:]).maySpread; got != stopped {
+			t.Errorf("it has stopped: %t; the others spread: %t", stopped, got)
+		}
+	}
+}
