@@ -195,7 +195,33 @@ func TestAFarBrokerGroupSlowsNoOther(t *testing.T) {
 		if slow := slices.DeleteFunc(times, func(d time.Duration) bool { return d < farTrip }); len(slow) > 3 {
 			s.t.Errorf("a new consumer group has waited for the far broker group in %d of 64 queues", len(slow))
 		}
+		b.startAtTheFarGroupBetweenTwoQueries()
 	})
+}
+
+// startAtTheFarGroupBetweenTwoQueries checks that the answer for an earlier queue lets no consumer skip a message.
+func (b *bystanders) startAtTheFarGroupBetweenTwoQueries() {
+	for _, broker := range b.cluster.Brokers() {
+		tables, err := broker.Config()
+		b.check(err)
+		group := &config.Group{Name: "late", Attributes: map[string]string{"consume.from": "latest"}}
+		_, err = tables.Groups().Create(b.t.Context(), group, nil)
+		b.check(err)
+	}
+	member := b.joinClassicGroup(b.proxy, "late")
+	queryOffset := func(queue string) string {
+		fields := map[string]string{"bname": "broker-b", "consumerGroup": "late", "topic": "shared", "queueId": queue}
+		return b.wantSuccess(member.begin(14, fields, nil))["offset"]
+	}
+	queryOffset("1")
+	b.wantSuccess(b.classic.begin(15, map[string]string{
+		"bname": "broker-a", "consumerGroup": "late", "topic": "shared", "queueId": "0", "commitOffset": "0",
+	}, nil))
+	b.wantSuccess(b.classic.sendTo("broker-b", "shared", 2, 100))
+	time.Sleep(50 * time.Millisecond) // The message enters its queue.
+	if offset := queryOffset("2"); offset != "0" {
+		b.t.Errorf("the consumer begins at %q, and skips a message from after its group's start", offset)
+	}
 }
 
 // The simulated network has no link that several hosts share, so each broker group gets its part of 5 MB/s. Reads time

@@ -54,18 +54,22 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	if dropping && r.fromGoClient() {
 		return Answer{}, errors.Join(errDroppingQueue, errNotLogged)
 	}
-	at, err := s.fetchGroupPosition(ctx, q, st.member != nil)
-	if err != nil {
-		return Answer{}, err
-	}
 	from := fromLast
 	if st.member != nil && !isRetryTopic(q.topic) {
 		from = st.member.GetConsumeFrom()
 	}
-	offset, atFirst := at.GetOffset(), at.GetStarted() || from == fromFirst || from == fromLast && at.GetBeginsAtFirst()
+	choosesItself := r.Fields["setZeroIfNotFound"] == "false"
+	beginsAtFirst := func(at *configsyncv1.QueryPositionResponse) bool {
+		return !choosesItself && (at.GetStarted() || from == fromFirst || from == fromLast && at.GetBeginsAtFirst())
+	}
+	at, err := s.fetchGroupPosition(ctx, q, st.member != nil, beginsAtFirst)
+	if err != nil {
+		return Answer{}, err
+	}
+	offset, atFirst := at.GetOffset(), beginsAtFirst(at)
 	switch {
 	case at.Offset != nil:
-	case r.Fields["setZeroIfNotFound"] == "false":
+	case choosesItself:
 		offset = position.NoOffset
 	case at.GetStartNeedsMaster() && from == fromLast && st.member != nil:
 		return Answer{}, errStartNeedsMaster.With("group", q.group)
@@ -90,7 +94,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 // fetchGroupPosition returns a consumer group's position in a queue. If a member asks, and the consumer group is new
 // only in this broker group, its start is first aligned with the other broker groups.
 func (s *Server) fetchGroupPosition(
-	ctx context.Context, q groupQueue, forMember bool,
+	ctx context.Context, q groupQueue, forMember bool, beginsAtFirst func(*configsyncv1.QueryPositionResponse) bool,
 ) (*configsyncv1.QueryPositionResponse, error) {
 	b := q.broker
 	if err := b.committer.flush(ctx); err != nil { // the queue's last owner may be at this proxy
@@ -101,14 +105,26 @@ func (s *Server) fetchGroupPosition(
 		return at, err
 	}
 	t, err := s.core.Topic(ctx, q.topic)
-	if err == nil {
-		err = s.core.AlignClassicStart(ctx, b.Broker, t, q.group)
+	if errors.Is(err, route.ErrNoTopic) {
+		return at, nil
+	} else if err != nil {
+		return nil, err
 	}
-	if err != nil && !errors.Is(err, route.ErrNoTopic) {
+	if beginsAtFirst(at) { // Only such a consumer skips nothing if its group has just started elsewhere.
+		if err := s.core.AlignConsumeStartUnlessRecent(ctx, b.Broker, t, q.group); !isNilOrNoTopic(err) {
+			return nil, err
+		}
+		if at, err = b.Coordinator.Position(ctx, q.group, q.topic, q.id); err != nil || beginsAtFirst(at) {
+			return at, err
+		}
+	}
+	if err := s.core.AlignConsumeStart(ctx, b.Broker, t, q.group); !isNilOrNoTopic(err) {
 		return nil, err
 	}
 	return b.Coordinator.Position(ctx, q.group, q.topic, q.id)
 }
+
+func isNilOrNoTopic(err error) bool { return err == nil || errors.Is(err, route.ErrNoTopic) }
 
 // isSyncCommit reports whether a request is a commit whose sender waits for the result, as tools do.
 func (r *Request) isSyncCommit() bool {

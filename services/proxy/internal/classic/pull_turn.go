@@ -31,9 +31,15 @@ const (
 // errMissedTurn says that a pull has waited in vain for its turn, or that its checks have become outdated meanwhile.
 var errMissedTurn = fmt.Errorf("the pulls of this connection are not answered in time: %w", errBusy)
 
-// waitEnd returns until when the pull may wait for its turn.
+// holdEnd returns when the pull's time for waiting is over. Its client gives up soon after a further readGrace.
+func (p *pull) holdEnd() time.Time {
+	return p.request.startedAt.Add(max(requestTimeout, p.longPollTime))
+}
+
+// waitEnd returns until when the pull may wait for its turn. A late step may use a part of readGrace for that.
 func (p *pull) waitEnd() time.Time {
-	return p.stepStartedAt.Add(max(requestTimeout, p.pollDeadline.Sub(p.stepStartedAt)))
+	wait := max(requestTimeout, p.pollDeadline.Sub(p.stepStartedAt))
+	return p.stepStartedAt.Add(min(wait, p.holdEnd().Sub(p.stepStartedAt)+requestTimeout))
 }
 
 // isStillServedBy reports whether a read that a coordinator has allowed is still of use. Any goroutine may call it.
@@ -66,7 +72,7 @@ func whileUseful(deadline time.Time, useful func() bool) (context.Context, func(
 func (p *pull) readPatiently(
 	by *coordinator.Serving, read func(context.Context) (node.ReadResult, error),
 ) (node.ReadResult, error) {
-	deadline := p.waitEnd().Add(readGrace)
+	deadline := p.holdEnd().Add(readGrace)
 	ctx, end := whileUseful(deadline, func() bool { return p.interruptionError() == nil && p.cursor.isStillServedBy(by) })
 	defer end()
 	got, err := read(ctx)

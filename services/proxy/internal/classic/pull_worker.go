@@ -53,9 +53,9 @@ func (p *pull) serveBlocking() {
 	}
 }
 
-// refusalAfterWait returns an error if the client has left or is about to give up.
+// refusalAfterWait returns an error if the client has left, or if too little time is left for a read.
 func (p *pull) refusalAfterWait() error {
-	if time.Since(p.request.startedAt) > p.longPollTime+readGrace {
+	if time.Since(p.holdEnd()) > requestTimeout {
 		return errMissedTurn
 	}
 	return p.interruptionError()

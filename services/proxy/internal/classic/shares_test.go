@@ -3,7 +3,9 @@ package classic
 import (
 	"context"
 	"testing"
+	"time"
 
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -85,4 +87,17 @@ func TestWhatHangsLeavesMemoryToOtherBrokerGroups(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAWaitForAWorkerDoesNotProlongAPull(t *testing.T) {
+	const hold = 15 * time.Second
+	came := time.Now().Add(-hold - 2*time.Second)
+	p := &pull{request: &Request{startedAt: came}, longPollTime: hold, stepStartedAt: time.Now()}
+	p.cursor = new(cursor)
+	p.readPatiently(nil, func(ctx context.Context) (node.ReadResult, error) {
+		if end, _ := ctx.Deadline(); end.Sub(came) > hold+readGrace {
+			t.Errorf("the read may end %v after the pull has come", end.Sub(came))
+		}
+		return node.ReadResult{}, nil
+	})
 }

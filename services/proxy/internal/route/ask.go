@@ -79,8 +79,8 @@ func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredF
 	return all
 }
 
-// topicFreshnessAt is like requiredFreshnessAt, and also resolves freshIfNear. A request that only one broker group will
-// serve does not wait for another broker group that has answered before.
+// topicFreshnessAt is like requiredFreshnessAt, and also resolves freshIfNear. A request that only one broker group
+// will serve does not wait for another broker group that has answered before.
 func (c *Cluster) topicFreshnessAt(b *Broker, topic string, f requiredFreshness, only *Broker) requiredFreshness {
 	if only == b && !b.Down() {
 		return f

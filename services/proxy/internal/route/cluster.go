@@ -65,6 +65,7 @@ type Broker struct {
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
+	cluster           *Cluster
 	storage           *client.Client
 	configSync        *config.Client
 	topicCache        cache[config.Topic]
@@ -114,7 +115,7 @@ func (b *Broker) LongOutageEndedAt() time.Time {
 // CanServeReceives reports whether the group answers or has an acting master, and no receive has lately met an outage.
 func (b *Broker) CanServeReceives() bool {
 	at := b.receiveFailedAt.Load()
-	serves := b.Up() && !b.Silent() || b.health.hasActingMaster.Load()
+	serves := b.Up() && !b.cluster.SilentWhileOthersAnswer(b) || b.health.hasActingMaster.Load()
 	return serves && (at == nil || time.Since(*at) >= avoidAfterFailure)
 }
 
@@ -217,7 +218,7 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 	}
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, roster: r,
-		TxAndRecallClient: storage.Producer(client.ProducerOptions{}),
+		cluster: c, TxAndRecallClient: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
 			Appender:      node.NewAppender(c.opts.Network, storage),
 			ConsumeClient: node.NewConsumeClient(c.opts.Network, groups),

@@ -34,8 +34,9 @@ func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, gro
 	return err
 }
 
-// AlignClassicStart is AlignConsumeStart for a classic consumer, which asks for each of its queues in turn.
-func (c *Cluster) AlignClassicStart(ctx context.Context, b *Broker, t Topic, group string) error {
+// AlignConsumeStartUnlessRecent is AlignConsumeStart for a consumer that asks for each of its queues in turn. It may
+// miss a start of the last moment.
+func (c *Cluster) AlignConsumeStartUnlessRecent(ctx context.Context, b *Broker, t Topic, group string) error {
 	return b.startAlignments.Do(ctx, groupTopic{group, t.Name},
 		forAllQueues(func() error { return c.AlignConsumeStart(ctx, b, t, group) }))
 }

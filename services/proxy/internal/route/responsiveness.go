@@ -136,12 +136,14 @@ func (b *Broker) fetchTopicsVersion(ctx context.Context) (*config.Version, error
 // isFarAndUnchanged reports whether b is farther away than another broker group, and a lookup of a moment ago would
 // have found what the cache has of a topic.
 func (c *Cluster) isFarAndUnchanged(b *Broker, topic string) bool {
-	isUnchanged := func(name string) bool {
-		e := b.topicCache.peek(name)
-		return e.everFetched && e.err == nil && b.topicsHistory.isUnchangedSince(e.lookedUpAt)
-	}
+	isUnchanged := func(name string) bool { return b.isUnchanged(b.topicCache.peek(name)) }
 	return b.isFar() && slices.ContainsFunc(c.brokers, (*Broker).Prompt) && isUnchanged(topic) &&
 		(!b.topicCache.hasValue(topic) || isUnchanged(rocketmq.TopicWiped))
+}
+
+// isUnchanged reports whether the table's version vouches for a cached topic.
+func (b *Broker) isUnchanged(e cached[config.Topic]) bool {
+	return e.everFetched && e.err == nil && b.topicsHistory.isUnchangedSince(e.lookedUpAt)
 }
 
 // needsFarGroups reports whether a route has to wait for the far broker groups after all. The keys of an ordered topic

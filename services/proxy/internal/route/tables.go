@@ -221,7 +221,7 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 
 // addBrokerGroup adds what a broker group has of the topic. If the group has not just answered, it appends to unknown.
 func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []error {
-	if !e.fresh() || b.LacksConfigLeader() {
+	if isCurrent := e.fresh() || b.isFar() && b.isUnchanged(e.cached); !isCurrent || b.LacksConfigLeader() {
 		t.unansweredBrokers, unknown = append(t.unansweredBrokers, b), append(unknown, e.errIfNeverFetched())
 	}
 	if e.fromStaleSlave {
@@ -300,11 +300,29 @@ func (c *Cluster) EnsureGroupAt(ctx context.Context, b *Broker, name string) (*c
 // EnsureClassicGroupAt is EnsureGroupAt for classic consumers, whose order does not depend on the settings. While only
 // a broker group that does not answer could have the consumer group, it returns nil and creates nothing.
 func (c *Cluster) EnsureClassicGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
+	if c.opts.AutoCreateGroups && c.isGroupHiddenByOutage(b, name) {
+		return nil, nil
+	}
 	group, err := c.EnsureGroupAt(ctx, b, name)
 	if here := b.groupCache.peek(name); errors.Is(err, errNoAnswer) && c.opts.AutoCreateGroups && here.fresh() {
 		return here.value, nil
 	}
 	return group, err
+}
+
+// isGroupHiddenByOutage reports whether, by the caches, only a silent broker group can have a consumer group.
+func (c *Cluster) isGroupHiddenByOutage(b *Broker, name string) (hidden bool) {
+	if here := b.groupCache.peek(name); here.value != nil || !here.fresh() {
+		return false
+	}
+	for _, other := range c.brokers {
+		e, _ := other.groupCache.getWithoutWaiting(name, cachedOnly)
+		if e.value != nil || !e.fresh() && !other.Silent() {
+			return false
+		}
+		hidden = hidden || !e.everFetched
+	}
+	return hidden
 }
 
 // GetOrCopyGroupAt is EnsureGroupAt for a consumer that cannot use a group with the default settings. It returns nil if

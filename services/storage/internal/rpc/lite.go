@@ -59,7 +59,9 @@ func (s *MessageServer) listPage(
 }
 
 // listOneQueue returns a queue if it exists.
-func (s *MessageServer) listOneQueue(who *authz.Caller, topic string, id int32, below int64) ([]store.QueueInfo, error) {
+func (s *MessageServer) listOneQueue(
+	who *authz.Caller, topic string, id int32, below int64,
+) ([]store.QueueInfo, error) {
 	var previous store.QueueInfo
 	if id > 0 {
 		previous = store.QueueInfo{Topic: topic, ID: id - 1}
