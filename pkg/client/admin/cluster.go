@@ -75,7 +75,7 @@ func open(ctx context.Context, addresses []string, o Options, find func(*Cluster
 		return nil, err
 	}
 	c := &Cluster{o: o, topology: &topology{addresses: slices.Clone(addresses), conns: conns}}
-	c.reports = newReportCache(o.Patience)
+	c.reports = newReportCache(conns, o.Patience)
 	c.probes.open(context.WithoutCancel(ctx))
 	if err = find(c); err == nil && o.Broker != "" {
 		_, err = c.Broker(o.Broker)

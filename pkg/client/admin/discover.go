@@ -56,7 +56,7 @@ func Discover(ctx context.Context, addresses []string, o Options) (Layout, error
 	if err != nil {
 		return Layout{}, err
 	}
-	return s.run(ctx, conns, newReportCache(o.Patience), o)
+	return s.run(ctx, conns, newReportCache(conns, o.Patience), o)
 }
 
 // survey is what was asked for, and what the nodes have said so far.
@@ -125,7 +125,7 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, reports *reportCac
 	first, hurry := context.WithTimeout(ctx, min(3*o.Patience, o.Timeout))
 	defer hurry()
 	replies, leads, pending := make(chan reply), newLeads(), 0
-	ask := func(ctx context.Context, limit time.Duration, addresses []string) {
+	ask := func(within context.Context, limit time.Duration, addresses []string) {
 		for _, addr := range addresses {
 			if !leads.take(addr) {
 				continue
@@ -136,11 +136,11 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, reports *reportCac
 				continue
 			}
 			asking.Go(func() {
-				o.awaitNames(ctx, addr)
-				ctx, cancel := context.WithTimeout(ctx, limit)
+				o.awaitNames(within, addr)
+				call, cancel := context.WithTimeout(within, limit)
 				defer cancel()
-				said, err := describe(ctx, conns, reports, addr)
-				replies <- reply{addr, said, err}
+				said, err := describe(call, conns, addr)
+				replies <- reply{addr, withReports(ctx, reports, o.Patience, addr, said), err}
 			})
 		}
 	}
@@ -186,14 +186,12 @@ func (s *survey) failure() error {
 }
 
 // describe asks what answers at an address.
-func describe(
-	ctx context.Context, conns *grpcx.Conns, reports *reportCache, addr string,
-) (*clusterv1.DescribeResponse, error) {
+func describe(ctx context.Context, conns *grpcx.Conns, addr string) (*clusterv1.DescribeResponse, error) {
 	conn, err := conns.Get(addr)
 	if err != nil {
 		return nil, err
 	}
-	said, err := reports.describe(ctx, conn)
+	said, err := describeOn(ctx, conn)
 	if nodes.IsWrongService(err) {
 		said, err = describeReleased(ctx, conn)
 	}
@@ -213,6 +211,19 @@ func describe(
 		}
 	}
 	return said, nil
+}
+
+// withReports fills in the Proxies of an answer, which may be nil. That has its own time, as the connection to a distant
+// node may have taken most of the patience.
+func withReports(
+	ctx context.Context, reports *reportCache, patience time.Duration, addr string, said *clusterv1.DescribeResponse,
+) *clusterv1.DescribeResponse {
+	if len(said.GetListedReports()) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		said.Proxies = reports.reportsOf(ctx, addr, said)
+	}
+	return said
 }
 
 // reportSeenFrom returns a copy of a report, with the nodes' addresses as seenFrom gives them.

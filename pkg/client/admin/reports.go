@@ -11,11 +11,13 @@ import (
 	"google.golang.org/grpc"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // reportCache keeps the contents of the proxies' reports. Each config sync node lists all proxies, and each report names
 // all nodes, so the contents are fetched from one node only. Its methods may be called concurrently.
 type reportCache struct {
+	conns    *grpcx.Conns
 	turn     chan struct{} // has a token while a node is asked for contents
 	turnTime time.Duration // after which one more node is asked
 
@@ -29,20 +31,22 @@ type cachedReport struct {
 	listedAt time.Time
 }
 
-func newReportCache(patience time.Duration) *reportCache {
+func newReportCache(conns *grpcx.Conns, patience time.Duration) *reportCache {
 	return &reportCache{
-		turn: make(chan struct{}, 1), turnTime: patience / 4,
+		conns: conns, turn: make(chan struct{}, 1), turnTime: patience / 4,
 		contents: map[uint64]*cachedReport{}, fetched: make(chan struct{}),
 	}
 }
 
-// describe returns a node's answer with its Proxies. The reports of a config sync node must not be changed.
-func (c *reportCache) describe(ctx context.Context, conn *grpc.ClientConn) (*clusterv1.DescribeResponse, error) {
-	node := clusterv1.NewDiscoveryServiceClient(conn)
-	said, err := node.Describe(ctx, &clusterv1.DescribeRequest{ByDigest: true, OnlyDigests: true})
-	if err != nil {
-		return nil, err
-	}
+// describeOn asks a node to describe itself. A config sync node gives only the digests of its reports.
+func describeOn(ctx context.Context, conn *grpc.ClientConn) (*clusterv1.DescribeResponse, error) {
+	req := &clusterv1.DescribeRequest{ByDigest: true, OnlyDigests: true}
+	return clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, req)
+}
+
+// reportsOf returns the reports in the answer of the node at addr, which must not be changed. If the node falls silent,
+// the result lacks the reports whose contents are not known.
+func (c *reportCache) reportsOf(ctx context.Context, addr string, said *clusterv1.DescribeResponse) []*clusterv1.Proxy {
 	known, fetched := c.lookUp(said.GetListedReports())
 	if len(known) < len(said.GetListedReports()) {
 		endTurn := c.awaitTurn(ctx, fetched)
@@ -50,18 +54,30 @@ func (c *reportCache) describe(ctx context.Context, conn *grpc.ClientConn) (*clu
 		known, _ = c.lookUp(said.GetListedReports())
 	}
 	if len(known) < len(said.GetListedReports()) {
-		req := &clusterv1.DescribeRequest{ByDigest: true, KnownDigests: slices.Sorted(maps.Keys(known))}
-		if said, err = node.Describe(ctx, req); err != nil {
-			return nil, err
+		said = cmp.Or(c.fetch(ctx, addr, slices.Sorted(maps.Keys(known))), said)
+	}
+	reports := slices.Clone(said.GetProxies())
+	for _, listed := range said.GetListedReports() {
+		if content := cmp.Or(listed.GetProxy(), known[listed.GetDigest()]); content != nil {
+			report := shallowCopy(content)
+			report.Age, reports = listed.GetAge(), append(reports, report)
 		}
+	}
+	return reports
+}
+
+// fetch returns a node's answer with the contents that are not known, or nil after a failure.
+func (c *reportCache) fetch(ctx context.Context, addr string, known []uint64) *clusterv1.DescribeResponse {
+	conn, err := c.conns.Get(addr)
+	if err != nil {
+		return nil
+	}
+	req := &clusterv1.DescribeRequest{ByDigest: true, KnownDigests: known}
+	said, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, req)
+	if err == nil {
 		c.add(said.GetListedReports())
 	}
-	for _, listed := range said.GetListedReports() {
-		report := shallowCopy(cmp.Or(listed.GetProxy(), known[listed.GetDigest()]))
-		report.Age = listed.GetAge()
-		said.Proxies = append(said.Proxies, report)
-	}
-	return said, nil
+	return said
 }
 
 // lookUp returns the known contents of some reports, and a channel that is closed when further contents have arrived.

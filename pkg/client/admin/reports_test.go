@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,12 +11,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // registry stands for config sync nodes at which the proxies 1 to n have reported. A proxy's number is its digest, and
@@ -25,16 +24,17 @@ import (
 type registry struct {
 	clusterv1.UnimplementedDiscoveryServiceServer
 	proxies, contentsSent atomic.Uint64
+	delay                 time.Duration
 	hangsOnce, isOld      atomic.Bool
 }
 
 func (r *registry) Describe(ctx context.Context, req *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
-	backoff.Sleep(ctx, 100*time.Millisecond)
+	backoff.Sleep(ctx, r.delay)
 	if !req.GetOnlyDigests() && r.hangsOnce.Swap(false) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	said := &clusterv1.DescribeResponse{Kind: configKind}
+	said := &clusterv1.DescribeResponse{Kind: configKind, Node: &clusterv1.Node{BrokerName: "a"}}
 	for n := uint64(1); n <= r.proxies.Load(); n++ {
 		listed := &clusterv1.ListedReport{Digest: n, Age: &durationpb.Duration{Seconds: int64(n)}}
 		if r.isOld.Load() {
@@ -50,25 +50,46 @@ func (r *registry) Describe(ctx context.Context, req *clusterv1.DescribeRequest)
 	return said, nil
 }
 
-func (r *registry) connect(t *testing.T) *grpc.ClientConn {
+const registryAddress = "192.0.2.1:10921"
+
+// serve returns the options with which each address leads to r, in memory.
+func (r *registry) serve(t *testing.T) Options {
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
 	clusterv1.RegisterDiscoveryServiceServer(server, r)
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
-	conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return conn
+	return Options{Network: network.New(masterBehindDNS{listener: listener})}
+}
+
+func TestTheReportsOfADistantNodeHaveTheirOwnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &registry{delay: 800 * time.Millisecond}
+		r.proxies.Store(2)
+		o := r.serve(t)
+		o.Timeout = time.Second // It bounds the wait for the first answer.
+		c, err := Open(t.Context(), []string{registryAddress}, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		r.proxies.Store(3)
+		if got := c.Status(t.Context()).Proxies; len(got) != 3 {
+			t.Errorf("the status has the proxies %v", got)
+		}
+	})
 }
 
 func TestEachReportIsFetchedFromOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const nodes = 20
-		r, cache := &registry{}, newReportCache(time.Second)
-		conn := r.connect(t)
+		r := &registry{delay: 100 * time.Millisecond}
+		conns, err := r.serve(t).conns()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conns.Close()
+		conn, _ := conns.Get(registryAddress)
+		cache := newReportCache(conns, time.Second)
 		askAllNodes := func(when string, proxies, wantContents, wantAnswers uint64) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
@@ -77,7 +98,8 @@ func TestEachReportIsFetchedFromOneNode(t *testing.T) {
 			var all sync.WaitGroup
 			for range nodes {
 				all.Go(func() {
-					said, _ := cache.describe(ctx, conn)
+					said, _ := describeOn(ctx, conn)
+					said = withReports(ctx, cache, time.Second, registryAddress, said)
 					isWrong := func(p *clusterv1.Proxy) bool { return p.GetHost() != fmt.Sprint(p.GetAge().GetSeconds()) }
 					if len(said.GetProxies()) == int(proxies) && !slices.ContainsFunc(said.GetProxies(), isWrong) {
 						answers.Add(1)

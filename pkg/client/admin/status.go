@@ -121,7 +121,10 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 		s.Brokers[i].ConfigSyncs = askAll(ctx, c, &all, "config", slices.Sorted(slices.Values(b.ConfigSyncs)), configStatus)
 		s.Brokers[i].Name, describers = b.Name, append(describers, b.ConfigSyncs...)
 	}
-	described := askAll(ctx, c, &all, "describe", describers, c.reports.describe)
+	reported := make([][]*clusterv1.Proxy, len(describers))
+	for i, addr := range describers {
+		all.Go(func() { reported[i] = c.askForReports(ctx, addr) })
+	}
 	s.Ledger = askAll(ctx, c, &all, "ledger", c.o.Ledger, ledgerStatus)
 	all.Wait()
 	s.At = time.Now()
@@ -137,9 +140,7 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	if c.ownReport != nil {
 		reports = append(reports, c.ownReport())
 	}
-	for _, d := range described {
-		reports = append(reports, d.Status.GetProxies()...)
-	}
+	reports = append(reports, slices.Concat(reported...)...)
 	for _, report := range newestReports(reports) {
 		s.Proxies = append(s.Proxies, proxyStatus(proto.CloneOf(report)))
 	}
@@ -248,6 +249,22 @@ func askAll[S any](
 		})
 	}
 	return nodes
+}
+
+// askForReports returns the reports that a proxy or a config sync node has. Their contents get a patience of their own.
+func (c *Cluster) askForReports(ctx context.Context, addr string) []*clusterv1.Proxy {
+	var asking sync.WaitGroup
+	answers := askAll(ctx, c, &asking, "describe", []string{addr}, describeOn)
+	asking.Wait()
+	said := answers[0].Status
+	if len(said.GetListedReports()) == 0 {
+		return said.GetProxies()
+	}
+	complete := func(ctx context.Context) ([]*clusterv1.Proxy, error) {
+		return c.reports.reportsOf(ctx, addr, said), nil
+	}
+	reports, _ := await(ctx, &c.probes, "reports "+addr, c.statusPatience(), complete) // Other nodes have them too.
+	return reports
 }
 
 // storageStatus fetches a storage's epochs only when they have changed.
