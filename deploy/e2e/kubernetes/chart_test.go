@@ -295,6 +295,21 @@ func TestChartExposesTheClassicProtocol(t *testing.T) {
 	}
 }
 
+// The guide recommends these names.
+func TestChartGivesTwentyGroupsAllTheirPorts(t *testing.T) {
+	const groups = 20
+	var flags strings.Builder
+	for i := range groups {
+		flags.WriteString(" --set groups[" + strconv.Itoa(i) + "].name=broker-" + strconv.Itoa(i))
+	}
+	out, err := helm(t, "template mq", "-s templates/services.yaml"+flags.String())
+	for _, kind := range []string{"classic-", "vip-"} {
+		if got := strings.Count(out, "targetPort: "+kind); got != groups {
+			t.Errorf("%d ports are named %s: %v, %.300s", got, kind, err, out)
+		}
+	}
+}
+
 func TestChartRefusesWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"replicas=3":                                        "'replicas' not allowed",
