@@ -65,7 +65,7 @@ func TestABrokerGroupThatHangsLeavesAnotherItsShare(t *testing.T) {
 	if !hung.take(ended, backlogWindow) || hung.take(ended, 1) || hung.hasWaiters() {
 		t.Error("a broker group alone does not get exactly the window, or a claim has outlived its context")
 	}
-	if !healthy.tryTake(backlogWindow/4) || !healthy.tryTake(backlogWindow/4) {
+	if !healthy.tryTake(backlogWindow/8) || !healthy.tryTake(3*backlogWindow/8) {
 		t.Error("the healthy broker group does not get half of the window")
 	}
 }
