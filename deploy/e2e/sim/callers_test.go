@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"sync"
 	"testing"
 	"time"
@@ -88,8 +89,12 @@ func (c *pendingCall) wait() *pendingCall {
 	}
 }
 
+func proxyIPAddress(proxy *world.Machine) string {
+	return netip.AddrPortFrom(proxy.IP(), world.ProxyPort).String()
+}
+
 func (s *stage) classicCallerAt(proxy *world.Machine) *classicCaller {
-	conn, err := s.clients.NewSockets().Dial(s.t.Context(), "tcp", proxy.Address(world.ProxyPort))
+	conn, err := s.clients.NewSockets().Dial(s.t.Context(), "tcp", proxyIPAddress(proxy))
 	s.check(err)
 	s.t.Cleanup(func() { _ = conn.Close() })
 	c := &classicCaller{Conn: conn}

@@ -37,3 +37,17 @@ func TestACrashedMasterSoonLeavesAllRoutes(t *testing.T) {
 		}
 	})
 }
+
+func TestARestartedProxyTakesNoClientWhileItsLookupsLast(t *testing.T) {
+	onStage(t, "sync", world.Services, func(s *stage) {
+		proxy := s.world.Proxies[0]
+		s.addTopic("orders", "NORMAL", 1)
+		s.world.SetLookupTime(6 * time.Second)
+		killNode(proxy)()
+		s.await("the proxy takes connections", func() bool {
+			conn, err := s.clients.NewSockets().Dial(s.t.Context(), "tcp", proxyIPAddress(proxy))
+			return err == nil && conn.Close() == nil
+		})
+		s.confirmedInOrder([]*pendingCall{s.classicCallerAt(proxy).send("orders", 0, 1, "")})
+	}, func(o *world.Options) { o.Named = true })
+}

@@ -30,8 +30,14 @@ import (
 // scope is the prefix of instrumentation scopes.
 const scope = "github.com/tandemlog/tandem/proxy/"
 
-// build wires a separate proxy.
+// build wires a separate proxy. It opens no port during the first lookups of its nodes' names, so that clients go to
+// another proxy while DNS is slow.
 func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, error) {
+	var nodes []string
+	for _, b := range c.brokers {
+		nodes = slices.Concat(nodes, b.Storages, b.ConfigSyncs)
+	}
+	_ = env.Machine.Network.AwaitNames(ctx, nodes...) // The polls report it.
 	return buildBeside(ctx, c, env, nil)
 }
 
