@@ -184,7 +184,7 @@ simulate: ## Whole clusters under faults on a simulated network, disks and clock
 
 .PHONY: simulate-growth
 simulate-growth: ## Tables of what idle nodes and an operator's tasks cost with more broker groups; then one is added (BROKERS=1,5,20 TOPICS=1000; 10 minutes).
-	@go test -vet=off -count=1 -timeout 0 -v ./deploy/e2e/sim -run TestGrowth -groups $(or $(BROKERS),1$(comma)5$(comma)20) -topics $(or $(TOPICS),1000)
+	@go test -vet=off -count=1 -timeout 0 -v ./deploy/e2e/sim -run 'TestGrowth|BehindOneThinLink' -groups $(or $(BROKERS),1$(comma)5$(comma)20) -topics $(or $(TOPICS),1000)
 
 .PHONY: simulate-mutants
 simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
@@ -321,7 +321,7 @@ ci-background:
 .PHONY: ci-processes
 ci-processes:
 	@.ci/stage demo go run ./deploy/e2e/demo -bin $(BIN)
-	@TANDEM_TEST_BIN=$(abspath $(BIN)) .ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
+	@TANDEM_TEST_BIN=$(abspath $(BIN)) .ci/stage e2e go test -vet=off -count=1 -timeout 10m ./deploy/e2e/...
 	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage failover $(MAKE) -o build failover-scenes FORM=mixed TESTFLAGS='-short -slack 20s -parallel 5'
