@@ -94,6 +94,7 @@ func (e *episode) rush(ctx context.Context, g *world.Group) impact {
 	}
 	var queue []int
 	if err == nil && e.recover(ctx, nil) {
+		time.Sleep(calmTime) // The reader may ask a slave that the last sends have not waited for.
 		err = readTopic(ctx, b, rushTopic, func(stored entry) {
 			number, _ := strconv.Atoi(stored.id) // The message of a wrong body counts as lost.
 			queue = append(queue, number)
