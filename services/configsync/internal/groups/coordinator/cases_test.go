@@ -142,6 +142,25 @@ func TestRestartKeepsAttemptsTimesAndHandles(t *testing.T) {
 	})
 }
 
+func TestAnAcknowledgementFinishesADeliveryThatACrashHasLost(t *testing.T) {
+	for _, leasedSince := range []bool{false, true} {
+		simulate(t, func(r *rig) {
+			r.put("T", 0, 5)
+			r.ack(r.expect(&request{MaxMessages: 1}, 0)...)
+			snapshot := r.snapshot()
+			lost := r.expect(&request{}, 1, 2, 3, 4)
+			r.restart(snapshot, r.log.ReadableOffset)
+			want := []int64{1, 2, 4}
+			if leasedSince {
+				r.expect(&request{MaxMessages: 1}, 1)
+				want = want[1:]
+			}
+			r.check(r.ack(lost[2]), "a handle from before the crash is refused")
+			r.check(r.expect(&request{}, want...)[0].Attempt == 1, "the crash has used up an attempt")
+		})
+	}
+}
+
 func TestOrderedQueuesWaitAfterAChangeOfMaster(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 3)

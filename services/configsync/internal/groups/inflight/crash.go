@@ -2,7 +2,7 @@ package inflight
 
 // After a crash the snapshot lacks the last second. In an ordered queue that matters: a member may hold a batch that
 // the snapshot does not know, or have finished one that it shows as held. This file applies the reports about such
-// batches, until the queue hands out messages again.
+// batches, until the queue hands out messages again. In other queues, only acknowledgements count for such a batch.
 
 // maxGap bounds the offsets that a report about an unknown delivery opens.
 const maxGap = 10_000
@@ -48,7 +48,7 @@ func (q *Queue) ShortenOrderedWait(since int64) {
 // openThroughLostOffset makes all offsets unfinished up to one that a lost delivery had. The earlier ones are probably
 // finished, but only their own acknowledgements may say so.
 func (q *Queue) openThroughLostOffset(offset int64) *entry {
-	if q.hasLeased || offset-q.next > maxGap {
+	if offset-q.next > maxGap {
 		return nil
 	}
 	q.markNewDueThrough(offset)
@@ -61,7 +61,7 @@ func (q *Queue) openThroughLostOffset(offset int64) *entry {
 // AdoptLostDelivery leases an offset on the terms of an ordered delivery that the snapshot may lack. MarkSent follows.
 // trusted says that EndRecoveryWait was called.
 func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted bool) {
-	if l.DeliveryID < q.lastDeliveryID {
+	if q.hasLeased || l.DeliveryID < q.lastDeliveryID {
 		return
 	}
 	e := q.openThroughLostOffset(offset)
@@ -87,10 +87,11 @@ func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted boo
 	q.hasLeased = false
 }
 
-// AcknowledgeLostDelivery finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports
-// whether it has: then the member may hold more of that delivery.
+// AcknowledgeLostDelivery finishes a message by a delivery that the snapshot lacks. It reports whether it has: then the
+// member may hold more of that delivery.
 func (q *Queue) AcknowledgeLostDelivery(offset int64, delivery uint64) bool {
-	if !q.ordered {
+	// In an unordered queue, Acknowledge takes any delivery for an offset that was handed out.
+	if q.ordered && q.hasLeased || !q.ordered && offset < q.next {
 		return false
 	}
 	e := q.openThroughLostOffset(offset)
