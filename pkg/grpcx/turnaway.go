@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc/credentials"
 )
@@ -26,11 +27,47 @@ func (s *Server) TurnAway(on bool) {
 	}
 }
 
+// TurnAwayPeers ends the gRPC connections that have these remote addresses, and refuses new ones from their hosts for a
+// time, in place of the hosts of an earlier call. It needs ServerOptions.MayTurnAway.
+func (s *Server) TurnAwayPeers(addrs []string, d time.Duration) {
+	if len(addrs) == 0 {
+		return
+	}
+	for _, raw := range s.clients.refuseHosts(addrs, time.Now().Add(d)) {
+		_ = raw.Close() // gRPC notices it, and ends the calls
+	}
+}
+
 // clients are the gRPC connections of a server.
 type clients struct {
 	mu      sync.Mutex
 	refused bool
 	conns   map[net.Conn]bool // as they were accepted: closing TLS could block
+
+	refusedHosts      map[string]bool
+	hostsRefusedUntil time.Time
+}
+
+// refuseHosts replaces the refused hosts by the hosts of addrs, and returns the connections that have these addresses.
+func (c *clients) refuseHosts(addrs []string, until time.Time) (conns []net.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	named := make(map[string]bool, len(addrs))
+	c.refusedHosts, c.hostsRefusedUntil = map[string]bool{}, until
+	for _, addr := range addrs {
+		named[addr], c.refusedHosts[remoteHost(addr)] = true, true
+	}
+	for raw := range c.conns {
+		if named[raw.RemoteAddr().String()] {
+			conns = append(conns, raw)
+		}
+	}
+	return conns
+}
+
+func remoteHost(addr string) string {
+	host, _, _ := net.SplitHostPort(addr) // A remote address always has a port.
+	return host
 }
 
 func (c *clients) admit(raw net.Conn) bool {
@@ -39,10 +76,11 @@ func (c *clients) admit(raw net.Conn) bool {
 	if c.conns == nil {
 		c.conns = map[net.Conn]bool{}
 	}
-	if !c.refused {
-		c.conns[raw] = true
+	if c.refused || time.Now().Before(c.hostsRefusedUntil) && c.refusedHosts[remoteHost(raw.RemoteAddr().String())] {
+		return false
 	}
-	return !c.refused
+	c.conns[raw] = true
+	return true
 }
 
 // admitting keeps the connections of a server in clients.

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -241,4 +244,59 @@ func TestAnIsolatedProxySendsItsClientsOn(t *testing.T) {
 			})
 		})
 	}
+}
+
+// sendAsGRPCClient sends one message on a connection, and returns the error of the call, not that of the send.
+func (s *stage) sendAsGRPCClient(conn grpc.ClientConnInterface, id string) error {
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(s.t.Context(), "x-mq-client-id", id), time.Second)
+	defer cancel()
+	_, err := v2.NewMessagingServiceClient(conn).SendMessage(ctx, &v2.SendMessageRequest{Messages: []*v2.Message{{
+		Topic: &v2.Resource{Name: "orders"}, Body: []byte("body"),
+		SystemProperties: &v2.SystemProperties{MessageId: "01", MessageType: v2.MessageType_NORMAL},
+	}}})
+	return err
+}
+
+// The producer may have lost 20 s at a silent proxy already, so it must not wait for the next round.
+func TestAnIsolatedProxySendsANewProducerOnAtOnce(t *testing.T) {
+	onStage(t, "3", world.Brokers, func(s *stage) {
+		s.check(topicChange.make(s))
+		time.Sleep(6 * time.Second)
+		proxy := s.slaves[0]
+		for _, m := range s.world.Machines {
+			if m != proxy {
+				cutBothWays(proxy)(m.Host)
+			}
+		}
+		s.await("the first round begins", func() bool { return !s.ready(proxy) })
+		s.await("the first round ends", func() bool { return s.ready(proxy) })
+		dialer, err := grpcx.NewDialer(grpcx.ClientOptions{Network: network.New(s.clients.NewSockets())})
+		s.check(err)
+		connect := func() *grpc.ClientConn {
+			conn, err := dialer.Dial(proxy.Address(world.ProxyPort))
+			s.check(err)
+			_, err = healthpb.NewHealthClient(conn).Check(s.t.Context(), &healthpb.HealthCheckRequest{})
+			s.check(err)
+			return conn
+		}
+		staysFor := func(conn *grpc.ClientConn, d time.Duration) bool {
+			ctx, cancel := context.WithTimeout(s.t.Context(), d)
+			defer cancel()
+			return !conn.WaitForStateChange(ctx, connectivity.Ready)
+		}
+		bystander, producer := connect(), connect()
+		defer bystander.Close()
+		defer producer.Close()
+		s.check(s.sendAsGRPCClient(producer, "new"))
+		if staysFor(producer, 3*time.Second) || s.ready(proxy) {
+			t.Fatal("the producer keeps its connection, or can connect again at once")
+		}
+		s.await("the producer may return", func() bool { return s.ready(proxy) })
+		returned := connect()
+		defer returned.Close()
+		s.check(s.sendAsGRPCClient(returned, "new"))
+		if !staysFor(returned, 12*time.Second) || !staysFor(bystander, 0) {
+			t.Error("a producer that has found no other proxy, or another client, has lost its connection")
+		}
+	})
 }

@@ -89,7 +89,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
 			return announcer.WatchForCutOff(ctx, shared.Delivered.Load, func(l peers.RedirectDecision) {
-				redirectClients(l, server, front)
+				redirectClients(l, server, messaging, front)
 				node.recordIfLast(cluster)
 			})
 		}},
@@ -111,8 +111,9 @@ func (n *Node) recordIfLast(cluster *route.Cluster) {
 
 // redirectClients sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name
 // another proxy, as this one may be their only name server.
-func redirectClients(l peers.RedirectDecision, server *grpcx.Server, front *classicFront) {
+func redirectClients(l peers.RedirectDecision, server *grpcx.Server, messaging *grpcv2.Server, front *classicFront) {
 	server.TurnAway(l.CutOff || l.ForceReconnect)
+	server.TurnAwayPeers(messaging.TakeStrayProducers(l.Isolated), peers.ReconnectTime)
 	if l.ForceReconnect {
 		front.ReconnectClients()
 	}

@@ -3,6 +3,7 @@ package grpcv2
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/proto"
@@ -33,6 +34,9 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 		resp.Entries, err = s.send(ctx, messages)
 		return err
 	})
+	if resp.GetStatus().GetCode() >= v2.Code_INTERNAL_ERROR {
+		s.strays.noteFailure(clientID(ctx), peerAddress(ctx), time.Now())
+	}
 	return resp, nil
 }
 

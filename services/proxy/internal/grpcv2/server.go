@@ -43,6 +43,7 @@ type Server struct {
 	lite      liteClients
 	ordinary  core.Generations[string, bool] // by ownID: its heartbeat has named another type than a lite consumer
 	pushed    pushConsumers
+	strays    strayProducers
 }
 
 // New makes a server. It fails if a method declares no right.

@@ -13,8 +13,8 @@ import (
 // then it ends all connections. Clients that reach another proxy stay there, and the others come back.
 
 const (
-	// reconnectTime is how long gRPC clients are refused in a round, as they try their first address first.
-	reconnectTime = 3 * time.Second
+	// ReconnectTime is how long gRPC clients are refused in a round, as they try their first address first.
+	ReconnectTime = 3 * time.Second
 	// roundPause is the time from a round, or from the last delivery, to the next round. A client may need long to get
 	// past silent addresses, so a consumer that works off a backlog is left alone for up to longestRoundPause.
 	roundPause, longestRoundPause = 30 * time.Second, 5 * time.Minute
@@ -54,13 +54,13 @@ func (i *isolationTracker) beginReconnectRound(now time.Time) bool {
 }
 
 // reconnectRoundDuration returns how long the present round lasts. An application that pauses for some seconds after an
-// error would miss every round of reconnectTime. Only the second round is longer, because the proxy may be the last
+// error would miss every round of ReconnectTime. Only the second round is longer, because the proxy may be the last
 // one.
 func (i *isolationTracker) reconnectRoundDuration() time.Duration {
 	if i.reconnectRounds == 2 {
-		return 2 * reconnectTime
+		return 2 * ReconnectTime
 	}
-	return reconnectTime
+	return ReconnectTime
 }
 
 // seemsIsolated reports whether this proxy reaches no master, while a silent proxy might reach one among silent nodes.

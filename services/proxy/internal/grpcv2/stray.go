@@ -1,0 +1,53 @@
+package grpcv2
+
+import (
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+const (
+	// strayAgainAfter is how long after a failed send a producer counts as one that has found no other proxy.
+	strayAgainAfter = 30 * time.Second
+	// strayPause is the least time between two results of TakeStrayProducers. Behind a load balancer all clients have
+	// one address, and consumers must still be able to connect for most of the time.
+	strayPause = 10 * time.Second
+	maxStrays  = 10_000
+)
+
+// strayProducers finds the producers whose sends have just begun to fail. At an isolated proxy, they have probably not
+// tried the other proxies yet.
+type strayProducers struct {
+	lastFailure core.Generations[string, time.Time] // by client id
+
+	mu      sync.Mutex
+	addrs   []string
+	takenAt time.Time
+}
+
+func (p *strayProducers) noteFailure(id, addr string, now time.Time) {
+	if now.Sub(p.lastFailure.Put(id, now)) < strayAgainAfter {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.addrs) < maxStrays {
+		p.addrs = append(p.addrs, addr)
+	}
+}
+
+// TakeStrayProducers returns the addresses of the connections that an isolated proxy should end, because the sends of
+// their producers have just begun to fail. It is called about once a second. Unless isolated, it forgets them.
+func (s *Server) TakeStrayProducers(isolated bool) (addrs []string) {
+	p := &s.strays
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case !isolated:
+		p.addrs = nil
+	case len(p.addrs) > 0 && time.Since(p.takenAt) >= strayPause:
+		addrs, p.addrs, p.takenAt = p.addrs, nil, time.Now()
+	}
+	return addrs
+}
