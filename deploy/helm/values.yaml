@@ -5,6 +5,7 @@ form: broker
 
 # The broker groups. An entry may have its own nodes, volume, storage and configsync, over those below.
 # With `routed: false` a group runs, and no proxy knows it.
+# `classicPort` replaces the port for classic clients that follows from the name; it is 20000 or higher.
 # `standby: [HOST]` names its standby, which runs outside this release: deploy/docs/guides/zones.md.
 groups:
   - name: broker-a

@@ -285,6 +285,9 @@ func TestChartExposesTheClassicProtocol(t *testing.T) {
 		ab:                                  portOfB,
 		ab + ",form=services":               portOfB,
 		"groups[0].name=b,groups[1].name=c": portOfB,
+		"groups[0].name=broker-01,groups[1].name=broker-16,groups[1].classicPort=31000": {
+			"- broker-16/:31000", "port: 31000, targetPort: classic-31000", "vip-30998, containerPort: 30998",
+		},
 	} {
 		out, err := helm(t, "template mq", "--set "+values)
 		for _, want := range wants {
@@ -312,12 +315,13 @@ func TestChartGivesTwentyGroupsAllTheirPorts(t *testing.T) {
 
 func TestChartRefusesWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
-		"replicas=3":                                        "'replicas' not allowed",
-		"classic.host=mq:9876":                              "/classic/host",
-		"form=pods":                                         "/form",
-		"volume.size=50":                                    "/volume/size",
-		"groups[0].name=Broker_A":                           "/groups/0/name",
-		"groups[0].name=a,groups[1].name=a":                 "a is listed twice",
+		"replicas=3":                        "'replicas' not allowed",
+		"classic.host=mq:9876":              "/classic/host",
+		"form=pods":                         "/form",
+		"volume.size=50":                    "/volume/size",
+		"groups[0].name=Broker_A":           "/groups/0/name",
+		"groups[0].name=a,groups[1].name=a": "a is listed twice",
+		"groups[0].name=broker-01,groups[1].name=broker-16": "give the newer one a classicPort",
 		"groups[0].name=a,groups[0].routed=false":           "a proxy needs at least one",
 		"groups[0].name=" + strings.Repeat("a", 50):         "longer than 52",
 		"nodes=2,storage.ha.failover=false":                 "a pair has a witness",
@@ -332,12 +336,12 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"rights.mode=on":                                    "/rights/mode",
 		"rights.keySecret=k":                                "set tls.nodeSecret, or rights.allowPlainText",
 		"rights.keySecret=k,tls.nodeSecret=n,rights.home=b": "rights.home: b is none of groups",
-		"restore=b":                                         "restore: b is none of groups",
-		"ledger.nodes=2":                                    "set 3 to 7",
-		"ledger.nodes=8":                                    "/ledger/nodes",
-		"ledger.nodes=3,groups[0].name=ledger":              "give the broker group another one",
-		"ledger.nodes=3,ledger.config.selfId=a":             "ledger.config.selfId: the chart sets",
-		"storage.storePathRootDir=/tmp":                     "storage.storePathRootDir: the chart sets",
+		"restore=b":                             "restore: b is none of groups",
+		"ledger.nodes=2":                        "set 3 to 7",
+		"ledger.nodes=8":                        "/ledger/nodes",
+		"ledger.nodes=3,groups[0].name=ledger":  "give the broker group another one",
+		"ledger.nodes=3,ledger.config.selfId=a": "ledger.config.selfId: the chart sets",
+		"storage.storePathRootDir=/tmp":         "storage.storePathRootDir: the chart sets",
 	} {
 		if out, err := helm(t, "template mq", "--set "+values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: want %q, got %.300s", values, want, out)

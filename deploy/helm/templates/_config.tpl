@@ -41,16 +41,16 @@ A pair has a `witness`, which looks like a group of one host. Its `voters` name 
 {{- end }}
 
 {{/*
-The ports for classic clients by routed group, where there are several. A port follows from the group's name alone: with
-the port of another group, a client with an old route would commit its offsets there.
+The ports for classic clients by routed group, where there are several. A port follows from the group's own values alone:
+with the port of another group, a client with an old route would commit its offsets there.
 */}}
 {{- define "tandem.classicPorts" -}}
 {{- $ports := dict }}
 {{- range include "tandem.groups" . | fromYamlArray }}
   {{- if .routed }}
-    {{- $port := mod (adler32sum .name | atoi) 9973 | add 20000 | toString }}
+    {{- $port := mod (adler32sum .name | atoi) 9973 | add 20000 | coalesce .classicPort | int | toString }}
     {{- if has $port (omit $ports .name | values) }}
-      {{- fail (printf "groups: %s would have the port %s of another group; choose another name" .name $port) }}
+      {{- fail (printf "groups: %s would have the port %s of another group; give the newer one a classicPort" .name $port) }}
     {{- end }}
     {{- $_ := set $ports .name $port }}
   {{- end }}
