@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/durable"
 )
 
@@ -113,6 +114,48 @@ func TestUnchangedRightsAreNotRepeated(t *testing.T) {
 		used := idle.byPurpose[configsyncv1.RightsService_FollowRights_FullMethodName].bytes / comparedSeconds
 		if used == 0 || used > streams*emptyExchange {
 			s.t.Errorf("following the rights takes %d bytes a second", used)
+		}
+	})
+}
+
+func TestANewTopicMakesNoProxyListTheOthers(t *testing.T) {
+	const topics = 300
+	metered(t, "mutual", world.Services, func(s *stage, m *meter) {
+		for _, b := range s.cluster.Brokers() {
+			tables, err := b.Config()
+			s.check(err)
+			for i := range topics {
+				s.check(errorOf(tables.Topics().CreateForClient(s.t.Context(), newTopic(fmt.Sprint("topic-", i)))))
+			}
+		}
+		s.addTopic("keys", "FIFO", 2)
+		time.Sleep(warmUp)
+		listed := func(change func()) int {
+			used := m.during(func() { change(); time.Sleep(warmUp) })
+			return used.byPurpose[configsyncv1.TopicService_ListTopics_FullMethodName].bytes
+		}
+		idle, changed := listed(func() { time.Sleep(time.Second) }), listed(func() { s.addTopic("new", "NORMAL", 1) })
+		if changed-idle > topics*len("topic-100") {
+			s.t.Errorf("lists take %d bytes after a change, and %d without one", changed, idle)
+		}
+	})
+}
+
+func TestATopicThatIsOrderedInOneBrokerGroupIsNotedInAll(t *testing.T) {
+	metered(t, "mutual", world.Services, func(s *stage, _ *meter) {
+		var all []*config.Topics
+		for i, b := range s.cluster.Brokers() {
+			tables, err := b.Config()
+			s.check(err)
+			topic := newTopic("half")
+			topic.Order, all = i == 0, append(all, tables.Topics())
+			s.check(errorOf(tables.Topics().Create(s.t.Context(), topic, nil)))
+		}
+		for _, topics := range all {
+			s.await("the other broker group's queues are noted", func() bool {
+				topic, err := topics.Get(s.t.Context(), "half")
+				return err == nil && len(topic.GetElsewhere()) == 1 && topic.GetElsewhere()[0].GetReadQueues() > 0
+			})
 		}
 	})
 }

@@ -1002,7 +1002,10 @@ type ListTopicsRequest struct {
 	// next_page_token of the answer before.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Limits the list to the names that sort after this one. Older nodes ignore it.
-	StartAfter    string `protobuf:"bytes,4,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
+	StartAfter string `protobuf:"bytes,4,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
+	// Limits the list to what the routes of ordered topics depend on: the topics with `order`, with the type FIFO or
+	// LITE, or with notes in `elsewhere`, and the mark of `wipeWritePerm`. Older nodes ignore it.
+	OnlyOrdered   bool `protobuf:"varint,5,opt,name=only_ordered,json=onlyOrdered,proto3" json:"only_ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1063,6 +1066,13 @@ func (x *ListTopicsRequest) GetStartAfter() string {
 		return x.StartAfter
 	}
 	return ""
+}
+
+func (x *ListTopicsRequest) GetOnlyOrdered() bool {
+	if x != nil {
+		return x.OnlyOrdered
+	}
+	return false
 }
 
 type ListTopicsResponse struct {
@@ -1202,14 +1212,15 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\x10GetTopicResponse\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12F\n" +
 	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\x129\n" +
-	"\x06source\x18\x03 \x01(\x0e2!.tandem.configsync.v1.TableSourceR\x06source\"\x88\x01\n" +
+	"\x06source\x18\x03 \x01(\x0e2!.tandem.configsync.v1.TableSourceR\x06source\"\xab\x01\n" +
 	"\x11ListTopicsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x1f\n" +
 	"\vstart_after\x18\x04 \x01(\tR\n" +
-	"startAfter\"\xb9\x01\n" +
+	"startAfter\x12!\n" +
+	"\fonly_ordered\x18\x05 \x01(\bR\vonlyOrdered\"\xb9\x01\n" +
 	"\x12ListTopicsResponse\x123\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1b.tandem.configsync.v1.TopicR\x06topics\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12F\n" +

@@ -162,11 +162,25 @@ func (s *TopicService) ListTopics(ctx context.Context, req *configsyncv1.ListTop
 		return nil, err
 	}
 	t := s.tableSnapshot(entry.Topics)
-	topics, next, err := listPage(t, s.visibilityFilter(ctx), req, topicToProto)
+	visible := s.visibilityFilter(ctx)
+	wanted := func(name string) bool {
+		return (!req.GetOnlyOrdered() || mattersToOrderedRoutes(t.Topic(name))) && visible(name)
+	}
+	topics, next, err := listPage(t, wanted, req, topicToProto)
 	if err != nil {
 		return nil, err
 	}
 	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version())}, nil
+}
+
+// mattersToOrderedRoutes is the rule of ListTopicsRequest.only_ordered. c may be nil.
+func mattersToOrderedRoutes(c *entry.TopicConfig) bool {
+	if c == nil {
+		return false
+	}
+	kind := rocketmq.TopicType(c.Attributes)
+	return c.Order || kind == rocketmq.TypeFIFO || kind == rocketmq.TypeLite || len(c.RemoteQueues()) > 0 ||
+		c.Name == rocketmq.TopicWiped
 }
 
 // NoteElsewhere implements TopicService.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -161,25 +162,9 @@ func (c *Cluster) topicTableVersions(ctx context.Context) []*config.Version {
 // copyAllQueueCounts copies the queue counts of all ordered topics among the broker groups that have a leader. It also
 // finds the parents of lite topics.
 func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Version) (failed error) {
-	tables, names := map[string]map[string]*config.Topic{}, map[string]bool{}
-	for i, b := range c.brokers {
-		if versions[i] == nil {
-			continue
-		}
-		tables[b.Name] = map[string]*config.Topic{}
-		err := b.configSync.Topics().List(ctx, "", func(e *config.Topic) error {
-			tables[b.Name][e.GetName()] = e
-			if messageTypeOf(e) == rocketmq.TypeLite {
-				c.liteParents.add(e.GetName())
-			}
-			if config.Ordered(e) || len(e.GetElsewhere()) > 0 {
-				names[e.GetName()] = true
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
+	tables, names, err := c.listOrderedTopics(ctx, versions)
+	if err != nil {
+		return err
 	}
 	for name := range names {
 		entries := map[string]*config.Topic{}
@@ -193,4 +178,48 @@ func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Ver
 		failed = cmp.Or(failed, err)
 	}
 	return failed
+}
+
+// topicTable has the entries of one broker group, by name.
+type topicTable map[string]*config.Topic
+
+func (t topicTable) add(e *config.Topic) error {
+	t[e.GetName()] = e
+	return nil
+}
+
+// listOrderedTopics returns the names of the topics that are or were ordered in any broker group with a leader, and
+// for each such group a table with at least these topics. It reads all topics only where one of the names is missing,
+// because that broker group may have the topic without its order.
+func (c *Cluster) listOrderedTopics(
+	ctx context.Context, versions []*config.Version,
+) (tables map[string]topicTable, names map[string]bool, err error) {
+	tables, names = map[string]topicTable{}, map[string]bool{}
+	for i, b := range c.brokers {
+		if versions[i] == nil {
+			continue
+		}
+		tables[b.Name] = topicTable{}
+		if err := b.configSync.Topics().ListOrdered(ctx, tables[b.Name].add); err != nil {
+			return nil, nil, err
+		}
+		for name, e := range tables[b.Name] {
+			if messageTypeOf(e) == rocketmq.TypeLite {
+				c.liteParents.add(name)
+			}
+			if config.Ordered(e) || len(e.GetElsewhere()) > 0 {
+				names[name] = true
+			}
+		}
+	}
+	all := slices.Collect(maps.Keys(names))
+	for _, b := range c.brokers {
+		table := tables[b.Name]
+		if table != nil && slices.ContainsFunc(all, func(name string) bool { return table[name] == nil }) {
+			if err := b.configSync.Topics().List(ctx, "", table.add); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	return tables, names, nil
 }
