@@ -314,6 +314,7 @@ func TestChartGivesTwentyGroupsAllTheirPorts(t *testing.T) {
 }
 
 func TestChartRefusesWrongValues(t *testing.T) {
+	const twoBelowB = "groups[0].name=a,groups[0].classicPort=25711,groups[1].name=b"
 	for values, want := range map[string]string{
 		"replicas=3":                        "'replicas' not allowed",
 		"classic.host=mq:9876":              "/classic/host",
@@ -322,6 +323,7 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"groups[0].name=Broker_A":           "/groups/0/name",
 		"groups[0].name=a,groups[1].name=a": "a is listed twice",
 		"groups[0].name=broker-01,groups[1].name=broker-16": "give the newer one a classicPort",
+		twoBelowB: "would take a vip- port",
 		"groups[0].name=a,groups[0].routed=false":           "a proxy needs at least one",
 		"groups[0].name=" + strings.Repeat("a", 50):         "longer than 52",
 		"nodes=2,storage.ha.failover=false":                 "a pair has a witness",

@@ -55,6 +55,15 @@ with the port of another group, a client with an old route would commit its offs
     {{- $_ := set $ports .name $port }}
   {{- end }}
 {{- end }}
+{{- range include "tandem.groups" . | fromYamlArray }}
+  {{- if and .routed .classicPort }}
+    {{- range $near := list (sub .classicPort 2) (add .classicPort 2) }}
+      {{- if has (toString $near) (values $ports) }}
+        {{- fail (printf "groups: a classicPort is two away from the port %d, and would take a vip- port" $near) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- gt (len $ports) 1 | ternary $ports dict | toYaml }}
 {{- end }}
 
