@@ -4,8 +4,9 @@ package inflight
 // the snapshot does not know, or have finished one that it shows as held. This file applies the reports about such
 // batches, until the queue hands out messages again. In other queues, only acknowledgements count for such a batch.
 
-// maxGap bounds the offsets that a report about an unknown delivery opens.
-const maxGap = 10_000
+// maxGap bounds the offsets that a report about an unknown delivery opens. An unordered queue risks only a duplicate,
+// so it opens fewer: a filter passes over open offsets only one batch at a time.
+const maxGap, maxUnorderedGap = 10_000, 1000
 
 // BlockOrderedUntil keeps an ordered queue from leasing any message before a time.
 func (q *Queue) BlockOrderedUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
@@ -91,7 +92,7 @@ func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted boo
 // member may hold more of that delivery.
 func (q *Queue) AcknowledgeLostDelivery(offset int64, delivery uint64) bool {
 	// In an unordered queue, Acknowledge takes any delivery for an offset that was handed out.
-	if q.ordered && q.hasLeased || !q.ordered && offset < q.next {
+	if q.ordered && q.hasLeased || !q.ordered && (offset < q.next || offset-q.next > maxUnorderedGap) {
 		return false
 	}
 	e := q.openThroughLostOffset(offset)
