@@ -3,7 +3,6 @@ package grpcv2
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/proto"
@@ -35,7 +34,7 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 		return err
 	})
 	if resp.GetStatus().GetCode() >= v2.Code_INTERNAL_ERROR {
-		s.strays.noteFailure(clientID(ctx), peerAddress(ctx), time.Now())
+		s.noteFailedSend(ctx)
 	}
 	return resp, nil
 }

@@ -1,9 +1,13 @@
 package grpcv2
 
 import (
+	"context"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/peer"
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -26,14 +30,17 @@ type strayProducers struct {
 	takenAt time.Time
 }
 
-func (p *strayProducers) noteFailure(id, addr string, now time.Time) {
-	if now.Sub(p.lastFailure.Put(id, now)) < strayAgainAfter {
+// noteFailedSend notes the address of the TCP connection, and not one that a balancer's header names.
+func (s *Server) noteFailedSend(ctx context.Context) {
+	p, now := &s.strays, time.Now()
+	caller, ok := peer.FromContext(ctx)
+	if !ok || now.Sub(p.lastFailure.Put(clientID(ctx), now)) < strayAgainAfter {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.addrs) < maxStrays {
-		p.addrs = append(p.addrs, addr)
+		p.addrs = append(p.addrs, grpcx.TCPPeer(caller.Addr).String())
 	}
 }
 
