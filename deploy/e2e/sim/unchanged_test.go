@@ -129,6 +129,9 @@ func TestANewTopicMakesNoProxyListTheOthers(t *testing.T) {
 			}
 		}
 		s.addTopic("keys", "FIFO", 2)
+		inOneGroup := newTopic("local")
+		inOneGroup.Order = true
+		s.check(errorOf(s.tables.Topics().Create(s.t.Context(), inOneGroup, nil)))
 		time.Sleep(warmUp)
 		listed := func(change func()) int {
 			used := m.during(func() { change(); time.Sleep(warmUp) })

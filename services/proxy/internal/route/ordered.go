@@ -189,8 +189,7 @@ func (t topicTable) add(e *config.Topic) error {
 }
 
 // listOrderedTopics returns the names of the topics that are or were ordered in any broker group with a leader, and
-// for each such group a table with at least these topics. It reads all topics only where one of the names is missing,
-// because that broker group may have the topic without its order.
+// for each such group a table with at least these topics.
 func (c *Cluster) listOrderedTopics(
 	ctx context.Context, versions []*config.Version,
 ) (tables map[string]topicTable, names map[string]bool, err error) {
@@ -212,14 +211,29 @@ func (c *Cluster) listOrderedTopics(
 			}
 		}
 	}
-	all := slices.Collect(maps.Keys(names))
 	for _, b := range c.brokers {
-		table := tables[b.Name]
-		if table != nil && slices.ContainsFunc(all, func(name string) bool { return table[name] == nil }) {
-			if err := b.configSync.Topics().List(ctx, "", table.add); err != nil {
+		if table := tables[b.Name]; table != nil {
+			if err := b.addMissingTopics(ctx, table, names); err != nil {
 				return nil, nil, err
 			}
 		}
 	}
 	return tables, names, nil
+}
+
+// addMissingTopics reads the named topics that a table lacks, because the broker group may have them without order.
+func (b *Broker) addMissingTopics(ctx context.Context, table topicTable, names map[string]bool) error {
+	const mostLookups = 8 // Beyond that, one list is quicker than a round trip for each name.
+	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(names)), func(name string) bool { return table[name] != nil })
+	if len(missing) > mostLookups {
+		return b.configSync.Topics().List(ctx, "", table.add)
+	}
+	for _, name := range missing {
+		found, err := b.configSync.Topics().Lookup(ctx, name)
+		if err != nil {
+			return err
+		}
+		table[name] = found.Topic
+	}
+	return nil
 }
