@@ -90,6 +90,7 @@ type Client struct {
 	reports  reports
 	journal  journal
 	arrivals arrivals
+	claims   claimGatherer
 
 	inProcessStorage func(addr string) InProcessStorage // may be nil
 

@@ -77,9 +77,12 @@ func (c *Client) Position(
 func (c *Client) CheckPosition(
 	ctx context.Context, group, topic string, queueID int32, claim *configsyncv1.PositionClaim,
 ) (*configsyncv1.QueryPositionResponse, error) {
-	return call(ctx, c, service.QueryPosition, &configsyncv1.QueryPositionRequest{
-		Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID}, Claim: claim,
-	})
+	req := &positionRequest{Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID}, Claim: claim}
+	query := func(req *positionRequest) (*positionResponse, error) { return call(ctx, c, service.QueryPosition, req) }
+	if claim == nil {
+		return query(req)
+	}
+	return c.claims.check(ctx, req, query)
 }
 
 // Commit commits the offsets of pullers, also at a slave that stands in.

@@ -1747,7 +1747,9 @@ type QueryPositionRequest struct {
 	// Where a puller is; the answer then has a verdict, and nothing about a first offset.
 	Claim *PositionClaim `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
 	// In place of a question: a puller passes these offsets, and they count as removed. The answer is empty.
-	Gap           *PassedGap `protobuf:"bytes,4,opt,name=gap,proto3" json:"gap,omitempty"`
+	Gap *PassedGap `protobuf:"bytes,4,opt,name=gap,proto3" json:"gap,omitempty"`
+	// With a claim: up to 63 claims of other pullers or queues, in the same group and topic. Older nodes ignore them.
+	FurtherClaims []*QueueClaim `protobuf:"bytes,5,rep,name=further_claims,json=furtherClaims,proto3" json:"further_claims,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1810,6 +1812,66 @@ func (x *QueryPositionRequest) GetGap() *PassedGap {
 	return nil
 }
 
+func (x *QueryPositionRequest) GetFurtherClaims() []*QueueClaim {
+	if x != nil {
+		return x.FurtherClaims
+	}
+	return nil
+}
+
+// QueueClaim is a claim about one queue of a request's topic.
+type QueueClaim struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	QueueId       int32                  `protobuf:"varint,1,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	Claim         *PositionClaim         `protobuf:"bytes,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueClaim) Reset() {
+	*x = QueueClaim{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueClaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueClaim) ProtoMessage() {}
+
+func (x *QueueClaim) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueClaim.ProtoReflect.Descriptor instead.
+func (*QueueClaim) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *QueueClaim) GetQueueId() int32 {
+	if x != nil {
+		return x.QueueId
+	}
+	return 0
+}
+
+func (x *QueueClaim) GetClaim() *PositionClaim {
+	if x != nil {
+		return x.Claim
+	}
+	return nil
+}
+
 // PassedGap is the offsets [begin, end) of a queue, which lie in a gap of the archive.
 type PassedGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1823,7 +1885,7 @@ type PassedGap struct {
 
 func (x *PassedGap) Reset() {
 	*x = PassedGap{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1897,7 @@ func (x *PassedGap) String() string {
 func (*PassedGap) ProtoMessage() {}
 
 func (x *PassedGap) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1910,7 @@ func (x *PassedGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PassedGap.ProtoReflect.Descriptor instead.
 func (*PassedGap) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PassedGap) GetBegin() int64 {
@@ -1905,7 +1967,7 @@ type PositionClaim struct {
 
 func (x *PositionClaim) Reset() {
 	*x = PositionClaim{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +1979,7 @@ func (x *PositionClaim) String() string {
 func (*PositionClaim) ProtoMessage() {}
 
 func (x *PositionClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +1992,7 @@ func (x *PositionClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionClaim.ProtoReflect.Descriptor instead.
 func (*PositionClaim) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PositionClaim) GetCommitted() int64 {
@@ -2036,7 +2098,7 @@ type PositionBasis struct {
 
 func (x *PositionBasis) Reset() {
 	*x = PositionBasis{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2110,7 @@ func (x *PositionBasis) String() string {
 func (*PositionBasis) ProtoMessage() {}
 
 func (x *PositionBasis) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2123,7 @@ func (x *PositionBasis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionBasis.ProtoReflect.Descriptor instead.
 func (*PositionBasis) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PositionBasis) GetHistory() uint64 {
@@ -2089,7 +2151,7 @@ type GroupStart struct {
 
 func (x *GroupStart) Reset() {
 	*x = GroupStart{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2163,7 @@ func (x *GroupStart) String() string {
 func (*GroupStart) ProtoMessage() {}
 
 func (x *GroupStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2176,7 @@ func (x *GroupStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStart.ProtoReflect.Descriptor instead.
 func (*GroupStart) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{23}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GroupStart) GetTimestamp() int64 {
@@ -2151,13 +2213,15 @@ type QueryPositionResponse struct {
 	// first_offset may be too low, as the storage does not know yet where its archive begins. A puller that would begin
 	// there asks again later.
 	FirstOffsetUnknown bool `protobuf:"varint,12,opt,name=first_offset_unknown,json=firstOffsetUnknown,proto3" json:"first_offset_unknown,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The answers to further_claims, up to the first claim that fails. The caller asks for each missing answer by itself.
+	FurtherAnswers []*QueryPositionResponse `protobuf:"bytes,13,rep,name=further_answers,json=furtherAnswers,proto3" json:"further_answers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *QueryPositionResponse) Reset() {
 	*x = QueryPositionResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2233,7 @@ func (x *QueryPositionResponse) String() string {
 func (*QueryPositionResponse) ProtoMessage() {}
 
 func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2246,7 @@ func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionResponse.ProtoReflect.Descriptor instead.
 func (*QueryPositionResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{24}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *QueryPositionResponse) GetOffset() int64 {
@@ -2267,6 +2331,13 @@ func (x *QueryPositionResponse) GetFirstOffsetUnknown() bool {
 		return x.FirstOffsetUnknown
 	}
 	return false
+}
+
+func (x *QueryPositionResponse) GetFurtherAnswers() []*QueryPositionResponse {
+	if x != nil {
+		return x.FurtherAnswers
+	}
+	return nil
 }
 
 var File_tandem_configsync_v1_puller_proto protoreflect.FileDescriptor
@@ -2404,12 +2475,17 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"heartbeats\x12\x14\n" +
 	"\x05moved\x18\b \x01(\bR\x05moved\"J\n" +
 	"\x12LockQueuesResponse\x124\n" +
-	"\x04held\x18\x01 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x04held\"\xd2\x01\n" +
+	"\x04held\x18\x01 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x04held\"\x9b\x02\n" +
 	"\x14QueryPositionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x126\n" +
 	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\x129\n" +
 	"\x05claim\x18\x03 \x01(\v2#.tandem.configsync.v1.PositionClaimR\x05claim\x121\n" +
-	"\x03gap\x18\x04 \x01(\v2\x1f.tandem.configsync.v1.PassedGapR\x03gap\"]\n" +
+	"\x03gap\x18\x04 \x01(\v2\x1f.tandem.configsync.v1.PassedGapR\x03gap\x12G\n" +
+	"\x0efurther_claims\x18\x05 \x03(\v2 .tandem.configsync.v1.QueueClaimR\rfurtherClaims\"b\n" +
+	"\n" +
+	"QueueClaim\x12\x19\n" +
+	"\bqueue_id\x18\x01 \x01(\x05R\aqueueId\x129\n" +
+	"\x05claim\x18\x02 \x01(\v2#.tandem.configsync.v1.PositionClaimR\x05claim\"]\n" +
 	"\tPassedGap\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\x03R\x05begin\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12(\n" +
@@ -2437,7 +2513,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"GroupStart\x12!\n" +
 	"\ttimestamp\x18\x01 \x01(\x03H\x00R\ttimestamp\x88\x01\x01B\f\n" +
 	"\n" +
-	"_timestamp\"\x8c\x04\n" +
+	"_timestamp\"\xe2\x04\n" +
 	"\x15QueryPositionResponse\x12\x1b\n" +
 	"\x06offset\x18\x01 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +
@@ -2452,7 +2528,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x0einstead_of_end\x18\n" +
 	" \x01(\x03H\x01R\finsteadOfEnd\x88\x01\x01\x12,\n" +
 	"\x12start_needs_master\x18\v \x01(\bR\x10startNeedsMaster\x120\n" +
-	"\x14first_offset_unknown\x18\f \x01(\bR\x12firstOffsetUnknownB\t\n" +
+	"\x14first_offset_unknown\x18\f \x01(\bR\x12firstOffsetUnknown\x12T\n" +
+	"\x0ffurther_answers\x18\r \x03(\v2+.tandem.configsync.v1.QueryPositionResponseR\x0efurtherAnswersB\t\n" +
 	"\a_offsetB\x11\n" +
 	"\x0f_instead_of_end*h\n" +
 	"\rPullerAbsence\x12\x1e\n" +
@@ -2483,7 +2560,7 @@ func file_tandem_configsync_v1_puller_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_puller_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_tandem_configsync_v1_puller_proto_goTypes = []any{
 	(PullerAbsence)(0),            // 0: tandem.configsync.v1.PullerAbsence
 	(PullerKind)(0),               // 1: tandem.configsync.v1.PullerKind
@@ -2508,12 +2585,13 @@ var file_tandem_configsync_v1_puller_proto_goTypes = []any{
 	(*LockQueuesRequest)(nil),     // 20: tandem.configsync.v1.LockQueuesRequest
 	(*LockQueuesResponse)(nil),    // 21: tandem.configsync.v1.LockQueuesResponse
 	(*QueryPositionRequest)(nil),  // 22: tandem.configsync.v1.QueryPositionRequest
-	(*PassedGap)(nil),             // 23: tandem.configsync.v1.PassedGap
-	(*PositionClaim)(nil),         // 24: tandem.configsync.v1.PositionClaim
-	(*PositionBasis)(nil),         // 25: tandem.configsync.v1.PositionBasis
-	(*GroupStart)(nil),            // 26: tandem.configsync.v1.GroupStart
-	(*QueryPositionResponse)(nil), // 27: tandem.configsync.v1.QueryPositionResponse
-	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
+	(*QueueClaim)(nil),            // 23: tandem.configsync.v1.QueueClaim
+	(*PassedGap)(nil),             // 24: tandem.configsync.v1.PassedGap
+	(*PositionClaim)(nil),         // 25: tandem.configsync.v1.PositionClaim
+	(*PositionBasis)(nil),         // 26: tandem.configsync.v1.PositionBasis
+	(*GroupStart)(nil),            // 27: tandem.configsync.v1.GroupStart
+	(*QueryPositionResponse)(nil), // 28: tandem.configsync.v1.QueryPositionResponse
+	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
 	8,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
@@ -2522,9 +2600,9 @@ var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
 	5,  // 3: tandem.configsync.v1.PullerRoster.topics:type_name -> tandem.configsync.v1.PulledTopic
 	10, // 4: tandem.configsync.v1.PullerRoster.locks:type_name -> tandem.configsync.v1.QueueLock
 	3,  // 5: tandem.configsync.v1.RosterMember.puller:type_name -> tandem.configsync.v1.Puller
-	28, // 6: tandem.configsync.v1.RosterMember.absence:type_name -> google.protobuf.Duration
+	29, // 6: tandem.configsync.v1.RosterMember.absence:type_name -> google.protobuf.Duration
 	9,  // 7: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
-	28, // 8: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
+	29, // 8: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
 	3,  // 9: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
 	10, // 10: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
 	5,  // 11: tandem.configsync.v1.PullerReport.topics:type_name -> tandem.configsync.v1.PulledTopic
@@ -2543,20 +2621,23 @@ var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
 	4,  // 24: tandem.configsync.v1.LockQueuesRequest.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
 	9,  // 25: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
 	9,  // 26: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
-	24, // 27: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
-	23, // 28: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
-	25, // 29: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
-	1,  // 30: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
-	26, // 31: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
-	0,  // 32: tandem.configsync.v1.PositionClaim.absence:type_name -> tandem.configsync.v1.PullerAbsence
-	17, // 33: tandem.configsync.v1.PositionClaim.visit:type_name -> tandem.configsync.v1.PullerVisit
-	19, // 34: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
-	2,  // 35: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	25, // 27: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
+	24, // 28: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
+	23, // 29: tandem.configsync.v1.QueryPositionRequest.further_claims:type_name -> tandem.configsync.v1.QueueClaim
+	25, // 30: tandem.configsync.v1.QueueClaim.claim:type_name -> tandem.configsync.v1.PositionClaim
+	26, // 31: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
+	1,  // 32: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
+	27, // 33: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
+	0,  // 34: tandem.configsync.v1.PositionClaim.absence:type_name -> tandem.configsync.v1.PullerAbsence
+	17, // 35: tandem.configsync.v1.PositionClaim.visit:type_name -> tandem.configsync.v1.PullerVisit
+	19, // 36: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
+	2,  // 37: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
+	28, // 38: tandem.configsync.v1.QueryPositionResponse.further_answers:type_name -> tandem.configsync.v1.QueryPositionResponse
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_puller_proto_init() }
@@ -2578,15 +2659,15 @@ func file_tandem_configsync_v1_puller_proto_init() {
 		(*RelayPullersResponse_Roster)(nil),
 	}
 	file_tandem_configsync_v1_puller_proto_msgTypes[16].OneofWrappers = []any{}
-	file_tandem_configsync_v1_puller_proto_msgTypes[23].OneofWrappers = []any{}
 	file_tandem_configsync_v1_puller_proto_msgTypes[24].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_puller_proto_rawDesc), len(file_tandem_configsync_v1_puller_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -13,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/classic"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
@@ -40,8 +41,33 @@ type truncationState struct {
 	peerReturnedAt atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
 
+// maxFurtherClaims is the bound of QueryPositionRequest.further_claims.
+const maxFurtherClaims = 63
+
 // QueryPosition implements CoordinatorService.
 func (c *Coordinator) QueryPosition(
+	ctx context.Context, req *configsyncv1.QueryPositionRequest,
+) (*positionResponse, error) {
+	if err := limits.CheckRange("further_claims", len(req.GetFurtherClaims()), 0, maxFurtherClaims); err != nil {
+		return nil, err
+	}
+	resp, err := c.queryOnePosition(ctx, req)
+	if err != nil {
+		return resp, err
+	}
+	for _, further := range req.GetFurtherClaims() {
+		queue := &configsyncv1.TopicQueue{Topic: req.GetQueue().GetTopic(), QueueId: further.GetQueueId()}
+		answer, failure := c.queryOnePosition(ctx,
+			&configsyncv1.QueryPositionRequest{Group: req.GetGroup(), Queue: queue, Claim: further.GetClaim()})
+		if failure != nil { // The caller asks again, and then gets the error.
+			break
+		}
+		resp.FurtherAnswers = append(resp.FurtherAnswers, answer)
+	}
+	return resp, nil
+}
+
+func (c *Coordinator) queryOnePosition(
 	ctx context.Context, req *configsyncv1.QueryPositionRequest,
 ) (*positionResponse, error) {
 	s, err := c.servingSession(ctx)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -267,4 +268,31 @@ func (s *oneReport) Recv() (*configsyncv1.RelayPullersRequest, error) {
 func (r *rig) reportPuller(p *configsyncv1.Puller) {
 	report := &configsyncv1.PullerReport{Group: "G", Pullers: []*configsyncv1.Puller{p}}
 	r.must(r.c.RelayPullers(&oneReport{report: report}))
+}
+
+func TestFurtherClaimsAreAnsweredUpToTheFirstThatFails(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 100)
+		r.commit(90)
+		connected := r.verdict(stay, &report{Committed: 95, Next: 100})
+		r.reset(10)
+		atReset := &report{Committed: 10, Next: 10}
+		req := &configsyncv1.QueryPositionRequest{
+			Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T"}, Claim: atReset,
+			FurtherClaims: []*configsyncv1.QueueClaim{
+				{Claim: &report{Committed: 95, Next: 100, Basis: connected}},
+				{QueueId: 1, Claim: &report{}},
+				{QueueId: -1, Claim: atReset},
+				{Claim: atReset},
+			},
+		}
+		at, err := r.c.QueryPosition(r.ctx(), req)
+		r.must(err)
+		further := at.GetFurtherAnswers()
+		r.check(at.GetVerdict() == stay && len(further) == 2 && further[0].GetVerdict() == move &&
+			further[1].GetVerdict() == stay && further[1].GetOffset() == 0, "the answer is %v", at)
+		req.FurtherClaims = make([]*configsyncv1.QueueClaim, maxFurtherClaims+1)
+		_, err = r.c.QueryPosition(r.ctx(), req)
+		r.check(err != nil && errdefs.As(err).Field == "further_claims", "too many claims give %v", err)
+	})
 }
