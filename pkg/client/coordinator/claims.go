@@ -13,7 +13,7 @@ import (
 // much as its check, so in such a crowd the checks of one consumer group and topic share calls.
 
 const (
-	// crowdedChecks is the number of checks under way from which further checks wait for gatherTime.
+	// crowdedChecks is the number of checks under way above which further checks wait for gatherTime.
 	crowdedChecks = 32
 	gatherTime    = 5 * time.Millisecond
 	// maxFurtherClaims is the bound of QueryPositionRequest.further_claims.
@@ -29,8 +29,9 @@ type groupTopic struct{ group, topic string }
 
 // sharedCheck is one call for several claims.
 type sharedCheck struct {
-	claims  []*configsyncv1.QueueClaim // They are fixed once the check has left claimGatherer.gathering.
-	answers []*positionResponse        // They belong to the first claims, and are valid once done is closed.
+	claims []*configsyncv1.QueueClaim // They are fixed once the check has left claimGatherer.gathering.
+	// Once done is closed, answers[i] answers claims[i]. The answers to later claims may be missing.
+	answers []*positionResponse
 	done    chan struct{}
 }
 

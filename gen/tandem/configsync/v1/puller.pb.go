@@ -2213,7 +2213,8 @@ type QueryPositionResponse struct {
 	// first_offset may be too low, as the storage does not know yet where its archive begins. A puller that would begin
 	// there asks again later.
 	FirstOffsetUnknown bool `protobuf:"varint,12,opt,name=first_offset_unknown,json=firstOffsetUnknown,proto3" json:"first_offset_unknown,omitempty"`
-	// The answers to further_claims, up to the first claim that fails. The caller asks for each missing answer by itself.
+	// The answers to the first further_claims. They end at a claim that fails, or after a claim that is slow. The caller
+	// asks for each missing answer by itself.
 	FurtherAnswers []*QueryPositionResponse `protobuf:"bytes,13,rep,name=further_answers,json=furtherAnswers,proto3" json:"further_answers,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -41,8 +41,13 @@ type truncationState struct {
 	peerReturnedAt atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
 
-// maxFurtherClaims is the bound of QueryPositionRequest.further_claims.
-const maxFurtherClaims = 63
+const (
+	// maxFurtherClaims is the bound of QueryPositionRequest.further_claims.
+	maxFurtherClaims = 63
+	// furtherClaimsTime is how long a call goes on to further claims. Claims that wait for a disk or for the storage must
+	// overlap, so they are left to calls of their own.
+	furtherClaimsTime = 200 * time.Millisecond
+)
 
 // QueryPosition implements CoordinatorService.
 func (c *Coordinator) QueryPosition(
@@ -51,11 +56,15 @@ func (c *Coordinator) QueryPosition(
 	if err := limits.CheckRange("further_claims", len(req.GetFurtherClaims()), 0, maxFurtherClaims); err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	resp, err := c.queryOnePosition(ctx, req)
 	if err != nil {
 		return resp, err
 	}
 	for _, further := range req.GetFurtherClaims() {
+		if time.Since(began) > furtherClaimsTime {
+			break
+		}
 		queue := &configsyncv1.TopicQueue{Topic: req.GetQueue().GetTopic(), QueueId: further.GetQueueId()}
 		answer, failure := c.queryOnePosition(ctx,
 			&configsyncv1.QueryPositionRequest{Group: req.GetGroup(), Queue: queue, Claim: further.GetClaim()})
