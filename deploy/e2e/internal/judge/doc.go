@@ -124,6 +124,8 @@
 //     connections.
 //   - the same for a Go client that has as many topics as name servers, if the one with the fault answers. Reason:
 //     the manual says so; it would take that route from RocketMQ too.
+//   - on an ordinary day, a Java producer's sends for 33 s after the second silent name server in a row that it has
+//     asked. Reason: the manual says so (deploy/docs/concepts/failover.md#what-clients-notice); no server reaches it.
 //   - service while a listener works, and 15 to 30 s after a change of the members; 80 s in an orderly classic group.
 //     Reason: leases and locks must expire.
 //   - service for 30 s after a classic client has paused a queue for a reset, and in a new queue for 50 s. Reason:

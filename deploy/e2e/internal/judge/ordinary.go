@@ -20,7 +20,7 @@ type Allowance struct {
 	StandIn bool
 }
 
-// Allow notes an allowance. Those of a topic are given in the order of their times.
+// Allow notes an allowance. The steps' allowances of a topic are given in the order of their times.
 func (h *History) Allow(a Allowance) {
 	defer h.lock()()
 	h.allowances = append(h.allowances, a)

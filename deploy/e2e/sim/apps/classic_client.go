@@ -45,6 +45,8 @@ type classicClient struct {
 	closed  bool
 	routes  map[string]route
 	brokers map[string]map[string]string // their addresses by broker id
+	// silentNameServers has, by topic, the name server that has left the last request for the route unanswered.
+	silentNameServers map[string]string
 }
 
 func newClassicClient(c client, f family, heartbeat object, topics ...string) *classicClient {
@@ -57,6 +59,7 @@ func newClassicClient(c client, f family, heartbeat object, topics ...string) *c
 		heartbeat: func() []byte { return encode(heartbeat) },
 		consumes:  heartbeat["consumerDataSet"] != nil, rebalanceNow: make(chan struct{}, 1),
 		current: map[string]*classicConn{}, routes: map[string]route{}, brokers: map[string]map[string]string{},
+		silentNameServers: map[string]string{},
 	}
 }
 

@@ -3,11 +3,14 @@ package apps
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 )
 
 const (
@@ -108,11 +111,29 @@ func (c *classicClient) askNameServer(ctx context.Context, topic string) (p pack
 		addr = c.nameServer(1)
 	}
 	p, err = c.callAt(ctx, addr, req)
+	c.noteNameServer(topic, addr, errors.Is(err, context.DeadlineExceeded) && c.o.Harmed(addr))
 	// With one topic it makes no second request in a round, so no name server that takes connections can send it on.
 	if (err != nil || len(c.topics) == 1) && c.o.Harmed(addr) && c.dependsOnHarmed() {
 		c.away(routeInterval) // with RocketMQ too, it would keep its outdated route until the next round
 	}
 	return p, err
+}
+
+// noteNameServer allows a Java producer one more round of failed sends if it has asked two silent name servers in a
+// row, while its route names a machine with a fault. In failover.md, see "What clients notice".
+func (c *classicClient) noteNameServer(topic, addr string, isSilent bool) {
+	unlock := c.lockState()
+	previous := c.silentNameServers[topic]
+	if delete(c.silentNameServers, topic); isSilent {
+		c.silentNameServers[topic] = addr
+	}
+	unlock()
+	if isSilent && previous != "" && previous != addr && c.o.Harmed(previous) && !c.consumes && c.dependsOnHarmed() {
+		c.count("second silent name servers")
+		c.o.History.Allow(judge.Allowance{
+			Step: "a second silent name server", Topic: topic, At: time.Now(), Sends: routeInterval + requestTimeout,
+		})
+	}
 }
 
 // dependsOnHarmed reports whether the client has no route, or one that names a machine with a fault.
