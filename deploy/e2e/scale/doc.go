@@ -24,7 +24,8 @@
 // on RocketMQ, and a p99 that is no worse than RocketMQ's holds too. The waiting clients are a process of their own.
 // At the end one message has to wake each consumer or group, which shows that the requests were waiting.
 //
-// No waiting request may fail either. If RocketMQ cannot hold the clients, it gets half as many.
+// No waiting request may fail either. If RocketMQ cannot hold the clients, it gets half as many. On two slow cores,
+// which the clients share, the p99 more than doubles, so that both scenes need -rocketmq there.
 //
 // In the next two, the processes of each node share half a core, the log has maxLogSize, and the clients stay at the
 // first master's proxy. Short trials first find the best number of sends under way. A fifth of `DURATION` with that
