@@ -68,12 +68,12 @@ func (c *Coordinator) QueryPosition(
 		queue := &configsyncv1.TopicQueue{Topic: req.GetQueue().GetTopic(), QueueId: further.GetQueueId()}
 		answer, failure := c.queryOnePosition(ctx,
 			&configsyncv1.QueryPositionRequest{Group: req.GetGroup(), Queue: queue, Claim: further.GetClaim()})
-		if failure != nil { // The caller asks again, and then gets the error.
+		if failure != nil {
 			break
 		}
 		resp.FurtherAnswers = append(resp.FurtherAnswers, answer)
 	}
-	return resp, nil
+	return resp, nil //nolint:nilerr // The caller repeats a failed further claim, and then gets its error.
 }
 
 func (c *Coordinator) queryOnePosition(
