@@ -246,7 +246,7 @@ func TestAnIsolatedProxySendsItsClientsOn(t *testing.T) {
 	}
 }
 
-// sendAsGRPCClient sends one message on a connection, and returns the error of the call, not that of the send.
+// sendAsGRPCClient sends one message on a connection, and returns the call's error. It ignores the send's status.
 func (s *stage) sendAsGRPCClient(conn grpc.ClientConnInterface, id string) error {
 	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(s.t.Context(), "x-mq-client-id", id), time.Second)
 	defer cancel()
