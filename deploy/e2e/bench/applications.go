@@ -111,7 +111,7 @@ func (l load) probe(server string) probe {
 }
 
 func applicationProbes() (all []probe) {
-	for _, l := range slices.Concat(loads, signedLoads) {
+	for _, l := range slices.Concat(loads, steadyLoads, signedLoads) {
 		for _, server := range l.servers() {
 			all = append(all, l.probe(server))
 			if server == toBroker && slices.Contains(windowLoads, l) { // right after what it is compared with
@@ -180,7 +180,8 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 	for _, l := range lightLoads() {
 		names = append(names, l.name)
 	}
-	names = append(names, grpcPrefix+send1.name, grpcPrefix+send64.name, grpcPrefix+backlog.name)
+	names = append(names, steadyLoad, grpcPrefix+send1.name, grpcPrefix+send64.name, grpcPrefix+backlog.name,
+		grpcPrefix+steadyLoad)
 	someLoads, errLoads := among("-loads", loadList, append(names, putLoad, largeLoad))
 	someServers, errServers := among("-servers", serverList, servers)
 	var kept []row
@@ -252,6 +253,9 @@ func (l load) measure(server string) measurement {
 		if l.topic == sendTopic && slices.ContainsFunc(v.chosen, ofProduction) {
 			v.needs(classicPackage)
 			defer s.noteUnread(ctx, s.logEnd(ctx))
+		}
+		if l.name == steadyLoad {
+			return l.watchSteady(ctx, v, name, s, endpoint)
 		}
 		return l.watch(ctx, v, name, s, endpoint)
 	}

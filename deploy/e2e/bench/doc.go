@@ -88,8 +88,18 @@
 // grpc-send1, grpc-send64 and grpc-backlog. Each load has all its rounds before the next load begins. The parts of the
 // logs that no client will read become holes in their files, so that any number of rounds fits on the disk.
 //
-// Topics have 8 queues. RocketMQ has the collector settings of its own start script, and longer limits for its send
-// queue, so that it refuses no send. A measurement of 2 s shows a burst. The CPU time of `fanout` includes what a
+// Two steady loads imitate the OpenMessaging Benchmark. One Java producer sends asynchronously at an even pace for 5 s,
+// and one push consumer receives, on a new topic with 16 queues:
+//
+//	steady            the classic client, with 2,000 messages a second; the tables call it "classic steady"
+//	grpc-steady       the gRPC client, with 300 messages a second; the tables call it "steady"
+//
+// Their figures are the CPU of all server processes for each message, idling included, and p50 and p99 from the send to
+// the listener. They have no goals. The clients start, and pass 320 messages, before the measurement begins. In a
+// warm-up round they pass 10,000, because the JVMs would not compile their code at the steady pace.
+//
+// Other topics have 8 queues. RocketMQ has the collector settings of its own start script, and longer limits for its
+// send queue, so that it refuses no send. A measurement of 2 s shows a burst. The CPU time of `fanout` includes what a
 // server uses while idle. Before the next measurement, the server becomes idle and its files are synced.
 //
 // In `sustained`, each node has a cgroup that limits what it flushes. The kernel's background writes would escape

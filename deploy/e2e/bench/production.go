@@ -86,7 +86,7 @@ func isLight(probe string) bool {
 	return slices.ContainsFunc(lightLoads(), func(l lightLoad) bool { return strings.HasPrefix(probe, l.at("")) })
 }
 
-// productionRows also have the sends and the backlog of both Java clients, which share the servers.
+// productionRows also have the sends, the backlog and the steady load of both Java clients, which share the servers.
 func productionRows() (all []row) {
 	for _, l := range lightLoads() {
 		for _, g := range l.goals {
@@ -101,7 +101,7 @@ func productionRows() (all []row) {
 			all = append(all, r)
 		}
 	}
-	return all
+	return append(all, steadyRows()...)
 }
 
 func productionProbes() (all []probe) {

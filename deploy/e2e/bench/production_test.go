@@ -20,7 +20,7 @@ func TestEachLoadOfProductionIsAStage(t *testing.T) {
 			}
 		}
 	}
-	want := "send1,send64,backlog,classic send1,classic send64,classic backlog,classic wide," +
+	want := "send1,send64,backlog,classic send1,classic send64,classic backlog,classic wide,classic steady,steady," +
 		"single,batch,connections,sustained,catchup,fanout,crowd,indexed,flush1,flush64,zones"
 	if strings.Join(got, ",") != want {
 		t.Errorf("the stages are %q", got)

@@ -200,10 +200,12 @@ func TestNarrow(t *testing.T) {
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
 		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, wide, ` +
 			"single, batch, connections, sustained, flush1, flush64, catchup, fanout, crowd, indexed, zones, " +
-			"grpc-send1, grpc-send64, grpc-backlog, put, large"},
+			"steady, grpc-send1, grpc-send64, grpc-backlog, grpc-steady, put, large"},
 		{"production", "grpc-send1,backlog", "broker", "send1, broker; classic backlog, broker"},
 		{"production", "flush1,send1", "broker,rocketmq", "classic send1, broker; classic send1, rocketmq; " +
 			"flush1, broker; flush1, rocketmq"},
+		{"production", "steady", "services,rocketmq", "classic steady, services; classic steady, rocketmq"},
+		{"production", "grpc-steady", "broker", "steady, broker"},
 		{"production", "catchup", "services", "catchup, services"},
 		{"dedup", "large", "", largeWindow},
 		{"applications", "", "rocketmq", "no row has these -loads and -servers; add a server of Tandem's, such as services"},
@@ -242,12 +244,12 @@ func TestJavaLoads(t *testing.T) {
 	}
 	for l, want := range map[load]string{
 		send64: perSecond, fifo: perSecond, live: p99, classicBacklog: perSecond, classicLive: p99,
-		classicWide: perSecond,
+		classicWide: perSecond, classicSteady: p99, grpcSteady: p99,
 	} {
 		l.count = 100
 		var got figures
 		err := must.Try(func() { got = l.measure(toScratch)(t.Context(), r.revisions[0], l.name) })
-		if err != nil || got[want] <= 0 {
+		if err = errors.Join(err, r.inProbe.close()); err != nil || got[want] <= 0 {
 			t.Errorf("%s: %v, %v", l.at(toScratch), got, err)
 		}
 	}

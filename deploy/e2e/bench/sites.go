@@ -40,6 +40,7 @@ type site struct {
 	unread            []span           // of the log, which settle discards
 	filled            map[load]bool    // the fills that it has had
 	runs              int              // of loads that need a name, so far
+	pacedRuns         int              // of steady loads, so far
 	cold              span             // the backlog of the load catchup
 	coldRuns          int              // of that load, so far
 	group             *cluster.Cluster // Tandem only
@@ -88,11 +89,12 @@ func runName(n int) string { return fmt.Sprint("run", n) }
 
 // tables returns the topics and the groups that the loads of so many rounds need on a server.
 func tables(rounds int) (topics []*config.Topic, groups []*config.Group) {
-	topic := func(name, messageType string) {
+	topic := func(name, messageType string) *config.Topic {
 		topics = append(topics, &config.Topic{
 			Name: name, ReadQueues: queuesOfLoad, WriteQueues: queuesOfLoad,
 			Attributes: map[string]string{"message.type": messageType},
 		})
+		return topics[len(topics)-1]
 	}
 	topic(sendTopic, "NORMAL")
 	topic(backlogTopic, "NORMAL")
@@ -106,6 +108,12 @@ func tables(rounds int) (topics []*config.Topic, groups []*config.Group) {
 		topic(name, "NORMAL")
 		groups = append(groups, &config.Group{Name: name},
 			&config.Group{Name: orderedTopic + "-" + name, ConsumeMessageOrderly: true})
+	}
+	for n := range rounds * len(steadyLoads) {
+		name := pacedName(n + 1)
+		t := topic(name, "NORMAL")
+		t.ReadQueues, t.WriteQueues = pacedQueues, pacedQueues
+		groups = append(groups, &config.Group{Name: name})
 	}
 	return topics, groups
 }
@@ -223,8 +231,9 @@ func (s *site) settle(ctx context.Context) {
 func (r *testbed) writeTables(dir string) {
 	topics, groups := tables(max(r.warmUp, mostWarmUps) + r.rounds)
 	writeTable(dir, "topics.json", "topicConfigTable", len(topics), func(i int) string {
+		t := topics[i]
 		return fmt.Sprintf(`%q:{"topicName":%[1]q,"readQueueNums":%d,"writeQueueNums":%[2]d,"perm":6,`+
-			`"attributes":{"message.type":%q}}`, topics[i].GetName(), queuesOfLoad, topics[i].GetAttributes()["message.type"])
+			`"attributes":{"message.type":%q}}`, t.GetName(), t.GetReadQueues(), t.GetAttributes()["message.type"])
 	})
 	writeTable(dir, "subscriptionGroup.json", "subscriptionGroupTable", len(groups), func(i int) string {
 		return fmt.Sprintf(`%q:{"groupName":%[1]q,"consumeMessageOrderly":%t}`,

@@ -149,12 +149,14 @@ func overRocketMQ(got *results) string {
 	return align(lines)
 }
 
-// inProduction returns the short table of the rows production: one line for each rate and each other goal.
+// inProduction returns the short table of the rows production: one line for each rate, each other goal, and
+// each figure of a steady load.
 func inProduction(chosen []row, got *results) string {
 	lines := [][]string{{"over RocketMQ " + proxyVersion + " (* misses its goal)", "RocketMQ", toBroker, toServices}}
 	for _, r := range chosen {
 		hasGoal := func(form row) bool { return form.beside == r.beside && form.goal != 0 }
-		shown := slices.ContainsFunc(chosen, hasGoal) || r.beside.name == perSecond
+		shown := slices.ContainsFunc(chosen, hasGoal) || r.beside.name == perSecond ||
+			strings.Contains(r.beside.probe, steadyLoad+", ")
 		if r.id != productionID || !shown || got.missing[r.of.probe]+got.missing[r.beside.probe] != "" {
 			continue
 		}

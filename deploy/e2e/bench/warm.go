@@ -67,7 +67,7 @@ func warmUpsOf(part []probe) (all []*warmUp) {
 			all = append(all, &warmUp{probe: p})
 		}
 	}
-	for _, l := range slices.Concat(loads, signedLoads) {
+	for _, l := range slices.Concat(loads, steadyLoads, signedLoads) {
 		plays := func(p probe) bool { return strings.HasPrefix(p.name, l.at("")) || l == live && p.part == idleQueues }
 		warms := func(p probe) bool { return p.name == l.at(toRocketMQ) }
 		if slices.ContainsFunc(part, plays) && !slices.ContainsFunc(part, warms) {

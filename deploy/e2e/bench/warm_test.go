@@ -36,6 +36,8 @@ func TestWarmUpsSpareTheMeasuredTandem(t *testing.T) {
 	for _, tc := range []struct{ rows, loads, servers, want string }{
 		{"applications,classic", "live", "", "live, rocketmq; classic live, rocketmq"},
 		{"applications", "send1,tag", "services,broker", "send1, scratch; tag, scratch"},
+		{"production", "steady,grpc-steady", "", "classic steady, rocketmq; steady, rocketmq"},
+		{"production", "steady,grpc-steady", "services", "classic steady, scratch; steady, scratch"},
 		{"idle", "", "", "live, scratch"},
 		{"rights", "", "", "signed send64, scratch; signed classic send64, scratch"},
 		{"dedup", "", "", "send1, scratch; send64, scratch; classic send1, scratch; classic send64, scratch"},

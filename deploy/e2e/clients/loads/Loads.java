@@ -1,5 +1,6 @@
 import java.io.BufferedReader;
 import java.io.Closeable;
+import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -9,6 +10,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -22,7 +24,12 @@ import java.util.function.LongConsumer;
  * ENDPOINT TOPIC COUNT send CALLERS fifo|normal
  * ENDPOINT TOPIC COUNT drain GROUP TAG WORK_MILLIS [PULL_SIZE]
  * ENDPOINT TOPIC COUNT live GROUP
+ * ENDPOINT TOPIC COUNT join GROUP
+ * ENDPOINT TOPIC COUNT pace PER_SECOND
+ * ENDPOINT TOPIC 0 leave
  * </pre>
+ *
+ * The command join starts a producer and a consumer, which pace uses and leave stops.
  *
  * The answer is "> ok MESSAGES PER_SECOND P50_MICROS P99_MICROS", with 0 for what a command does not measure.
  */
@@ -32,7 +39,8 @@ final class Loads {
     private static final int USUAL_PULL = 32;
     private static final int RARE_EVERY = 1000;
     private static final int MESSAGE_GROUPS = 500;
-    private static final long LIVE_PAUSE_NANOS = 5_000_000;
+    private static final int LIVE_PER_SECOND = 200;
+    private static final int JOIN_UNDER_WAY = 16;
     private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(40);
 
     /** Client is one of RocketMQ's. */
@@ -54,6 +62,18 @@ final class Loads {
 
         CompletableFuture<?> sendAsync(byte[] body) throws Exception;
     }
+
+    /** Pair is a producer and a consumer of one topic. Its arrivals are the times from a send to the listener. */
+    private record Pair(Sender sender, Closeable consumer, LinkedBlockingQueue<Long> arrivals) implements Closeable {
+        @Override
+        public void close() throws IOException {
+            closeLater(consumer);
+            sender.close();
+        }
+    }
+
+    /** The pair between the commands join and leave; else null. */
+    private static Pair joined;
 
     private final Client client;
     private final String endpoint;
@@ -79,6 +99,9 @@ final class Loads {
                     case "drain" -> load.drain(w[4], w[5], Integer.parseInt(w[6]),
                         w.length > 7 ? Integer.parseInt(w[7]) : USUAL_PULL);
                     case "live" -> load.live(w[4]);
+                    case "join" -> load.join(w[4]);
+                    case "pace" -> load.pace(joined, Integer.parseInt(w[4]));
+                    case "leave" -> leave();
                     default -> throw new IllegalArgumentException("no such command: " + w[3]);
                 });
             } catch (Exception e) {
@@ -131,29 +154,68 @@ final class Loads {
         return times.getCount() + " " + (times.getCount() - 1) * 1e9 / (times.getMax() - times.getMin()) + " 0 0";
     }
 
-    /** Sends at a steady rate, and measures the time until the listener has each message. */
     private String live(String group) throws Exception {
+        try (Pair pair = startPair(group)) {
+            pair.sender.send(body(0), "usual", null);
+            take(pair.arrivals); // the consumer has its queues now
+            return pace(pair, LIVE_PER_SECOND);
+        }
+    }
+
+    private Pair startPair(String group) throws Exception {
         var arrivals = new LinkedBlockingQueue<Long>();
         Closeable consumer = client.consumer(endpoint, topic, group, "*", USUAL_PULL,
             sent -> arrivals.add(System.nanoTime() - sent));
-        try (Sender sender = client.sender(endpoint, topic)) {
-            sender.send(body(0), "usual", null);
-            take(arrivals); // the consumer has its queues now
-            var sends = new CompletableFuture<?>[count];
-            long began = System.nanoTime();
-            for (int i = 0; i < count; i++) {
-                LockSupport.parkNanos(began + i * LIVE_PAUSE_NANOS - System.nanoTime());
-                sends[i] = sender.sendAsync(body(System.nanoTime()));
-            }
-            CompletableFuture.allOf(sends).get();
-            long[] took = new long[count];
-            for (int i = 0; i < count; i++) {
-                took[i] = take(arrivals);
-            }
-            return count + " 0 " + percentiles(took);
-        } finally {
+        try {
+            return new Pair(client.sender(endpoint, topic), consumer, arrivals);
+        } catch (Exception e) {
             closeLater(consumer);
+            throw e;
         }
+    }
+
+    /** Starts a pair, sends as fast as the server confirms, and waits until the listener has all messages. */
+    private String join(String group) throws Exception {
+        joined = startPair(group);
+        joined.sender.send(body(0), "usual", null);
+        take(joined.arrivals);
+        var room = new Semaphore(JOIN_UNDER_WAY);
+        var sends = new CompletableFuture<?>[count];
+        for (int i = 0; i < count; i++) {
+            room.acquire();
+            sends[i] = joined.sender.sendAsync(body(0)).whenComplete((result, failure) -> room.release());
+        }
+        CompletableFuture.allOf(sends).get();
+        for (int i = 0; i < count; i++) {
+            take(joined.arrivals);
+        }
+        return count + " 0 0 0";
+    }
+
+    private static String leave() throws IOException {
+        Pair pair = joined;
+        joined = null;
+        if (pair != null) {
+            pair.close();
+        }
+        return "0 0 0 0";
+    }
+
+    /** Sends at an even pace without waiting for answers, and measures the time until the listener has each message. */
+    private String pace(Pair pair, int perSecond) throws Exception {
+        pair.arrivals.clear(); // an earlier message may have come twice
+        var sends = new CompletableFuture<?>[count];
+        long began = System.nanoTime();
+        for (int i = 0; i < count; i++) {
+            LockSupport.parkNanos(began + TimeUnit.SECONDS.toNanos(i) / perSecond - System.nanoTime());
+            sends[i] = pair.sender.sendAsync(body(System.nanoTime()));
+        }
+        CompletableFuture.allOf(sends).get();
+        long[] took = new long[count];
+        for (int i = 0; i < count; i++) {
+            took[i] = take(pair.arrivals);
+        }
+        return count + " 0 " + percentiles(took);
     }
 
     private static long take(LinkedBlockingQueue<Long> arrivals) throws Exception {
