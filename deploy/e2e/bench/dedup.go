@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -79,18 +78,6 @@ func dedupProbes() (all []probe) {
 		}
 	}
 	return append(all, probe{largeWindow, measureLargeWindow, once})
-}
-
-// inTurns returns the probes in the order of a round. In every other round, a probe with a window goes before the one
-// without: a JVM that still compiles favours the second.
-func inTurns(part []probe, round int) []probe {
-	part = slices.Clone(part)
-	for i := 1; i < len(part) && round%2 == 0; i++ {
-		if load, is := strings.CutSuffix(part[i].name, toWindowed); is && part[i-1].name == load+toBroker {
-			part[i-1], part[i] = part[i], part[i-1]
-		}
-	}
-	return part
 }
 
 func putAtSite(server string, callers int) measurement {

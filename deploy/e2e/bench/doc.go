@@ -5,10 +5,14 @@
 //	make bench ROWS=3,15       some rows
 //	make bench ROUNDS=1        to try something
 //
-// A shared or virtual machine is faster or slower from one minute to the next, so only what was measured in the same round is
-// compared, one right after the other. A row is computed within each round; its line has the median of the rounds, the least
-// and the greatest. A goal is held against another system, another revision, or the product itself at another size. What
-// depends on the machine alone, as the rate of a plain TCP stream, is reported and has none.
+// A shared or virtual machine is faster or slower from one minute to the next, so only what was measured in the same
+// round is compared, one right after the other. A row is computed within each round; its line has the median of the
+// rounds and their quartiles, between which half of the rounds lie. A goal is held against another system, another
+// revision, or the product itself at another size. What depends on the machine alone, as the rate of a plain TCP
+// stream, is reported and has none.
+//
+// The servers that a row compares take turns in a shuffled order, and so do the revisions. Among n of them, each has
+// each place once in n rounds. The seed is fixed, so the same command has the same orders again.
 //
 // There are five rounds by default. A row's last column says whether the median meets the goal. A missed goal does
 // not fail the command. Rows appear as soon as their rounds are over, and again in the report at the end.
@@ -44,8 +48,13 @@
 // program load is the same source for both, built with either's client packages. Searches and commits have this
 // revision's client. Rows that need what REF lacks are left out.
 //
-// The column "within that, or better" says `no` if this tree is further behind the commit than the commit is from
-// itself. The column "CPU" is the ratio of CPU time for the same work, which is meaningful on a busy machine too.
+// The column "beside itself" has the quartiles of the ratio between the commit's two measurements, taken both ways.
+// The column "within that, or better" says `yes` if this tree's median lies between them or on their better side. It
+// says `no` if even this tree's better quartile is on their worse side, and `unclear` if only its median is. Then more
+// rounds are needed. With five rounds and normal noise, an equal revision gets `no` in about 3 % of the lines, and
+// `unclear` in 11 %. With 15 rounds it almost never gets `no`, and `unclear` in 3 %.
+//
+// The column "CPU" is the ratio of CPU time for the same work, which is meaningful on a busy machine too.
 //
 // # Applications
 //
@@ -96,7 +105,7 @@
 //
 // Their figures are the CPU of all server processes for each message, idling included, and p50 and p99 from the send to
 // the listener. They have no goals. The clients start, and pass 320 messages, before the measurement begins. In a
-// warm-up round they pass 10,000, because the JVMs would not compile their code at the steady pace.
+// warm-up round they pass 5,000, because the JVMs would not compile their code at the steady pace.
 //
 // Other topics have 8 queues. RocketMQ has the collector settings of its own start script, and longer limits for its
 // send queue, so that it refuses no send. A measurement of 2 s shows a burst. The CPU time of `fanout` includes what a
@@ -176,8 +185,7 @@
 // # Windows
 //
 // The rows dedup have the server broker twice; in one, the topic has a window of 2 minutes. Both get the loads send1
-// and send64 of both Java clients, and puts with ProducerOptions.Resend, which have a message id as sends do. Which
-// of the two is first changes from round to round.
+// and send64 of both Java clients, and puts with ProducerOptions.Resend, which have a message id as sends do.
 //
 // Then a pair with a witness, on a disk, gets -in-window small messages in a window of an hour. For each round, both
 // storages are stopped and started, both are killed with -9 and started, and the master is killed. Each time counts

@@ -64,12 +64,11 @@ func (r *testbed) preview(stage []probe, got *results) {
 	}
 }
 
-// play measures round i, each probe for one revision after the other. Each round another revision comes first.
+// play measures round i, each probe for one revision after the other. The order of both is shuffled.
 func (r *testbed) play(ctx context.Context, part []probe, i int, got *results) {
 	r.profiling = i == 0 && r.profile != ""
 	for _, p := range inTurns(part, i) {
-		for k := range r.revisions {
-			k = (k + i) % len(r.revisions)
+		for _, k := range shuffled(p.name, len(r.revisions), i) {
 			v, rounds := r.revisions[k], got.rounds[k]
 			switch {
 			case p.part != once:

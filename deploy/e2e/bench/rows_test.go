@@ -126,7 +126,7 @@ func TestOverRocketMQ(t *testing.T) {
 	sameTable(t, overRocketMQ(got), `
 | over RocketMQ 5.5.0 (* misses its goal) | rate | p50 | p99 | server CPU |
 | live, broker | | 0.50 (0.50..0.50) | 1.00 (1.00..1.00) * | 0.50 (0.50..0.50) * |
-| classic send1, broker | 1.30 (1.00..1.50) * | 0.50 (0.50..0.50) | 0.75 (0.75..0.75) | 0.25 (0.25..0.25) |`)
+| classic send1, broker | 1.30 (1.15..1.40) * | 0.50 (0.50..0.50) | 0.75 (0.75..0.75) | 0.25 (0.25..0.25) |`)
 }
 
 // roundsOf are those of a probe that found these rates, and times that are a tenth of them.
@@ -149,14 +149,14 @@ func TestTable(t *testing.T) {
 		compare("3", "p", "r", perSecond, 2),
 	}, got) + measured(got)
 	want := `
-| row | what | this | beside | | ratio (min..max) | goal | met |
-| 1 | p: per second | 3.50 | q | 2.00 | 1.75 (0.50..10.0) | >= 1.5 | yes |
-| 1 | p: per second | 3.50 | q | 2.00 | 1.75 (0.50..10.0) | >= 2 | no |
+| row | what | this | beside | | ratio (quartiles) | goal | met |
+| 1 | p: per second | 3.50 | q | 2.00 | 1.75 (1.25..4.00) | >= 1.5 | yes |
+| 1 | p: per second | 3.50 | q | 2.00 | 1.75 (1.25..4.00) | >= 2 | no |
 | 2 | p: p50 us | 0.35 | | | | <= 0.3 | no |
 | 2 | p: p50 us | 0.35 | | | | | |
 | 3 | p: per second | | r | | not measured: it is not installed | >= 2 | |
-| measured | median (min..max) |
-| p | cpu us each: 29.2 (5.00..100); p50 us: 0.35 (0.10..2.00); per second: 3.50 (1.00..20.0) |`
+| measured | median (quartiles) |
+| p | cpu us each: 29.2 (20.0..50.0); p50 us: 0.35 (0.25..0.80); per second: 3.50 (2.50..8.00) |`
 	sameTable(t, text, want)
 }
 
@@ -164,10 +164,39 @@ func TestRevisions(t *testing.T) {
 	got := &results{rounds: [][]round{roundsOf(9, 9, 9), roundsOf(10, 10, 10), roundsOf(10, 11, 10.5)}}
 	rate, time := compare("4", "p", "q", perSecond, 0), row{id: "3", of: figure{"p", p50}}
 	want := `
-| row | what | this | 495fd2d | this / 495fd2d (min..max) | 495fd2d beside itself | within that, or better | CPU |
-| 4 | p: per second | 9.00 | 10.0 | 0.90 (0.90..0.90) | 0.91..1.10 | no | 1.11 (1.11..1.11) |
-| 3 | p: p50 us | 0.90 | 1.00 | 0.90 (0.90..0.90) | 0.91..1.10 | yes | 1.11 (1.11..1.11) |`
+| row | what | this | 495fd2d | this / 495fd2d (quartiles) | 495fd2d beside itself | within that, or better | CPU |
+| 4 | p: per second | 9.00 | 10.0 | 0.90 (0.90..0.90) | 0.96..1.04 | no | 1.11 (1.11..1.11) |
+| 3 | p: p50 us | 0.90 | 1.00 | 0.90 (0.90..0.90) | 0.96..1.04 | yes | 1.11 (1.11..1.11) |`
 	sameTable(t, revisions([]row{rate, rate, time}, got, "495fd2d"), want)
+}
+
+func TestQuartiles(t *testing.T) {
+	for want, rounds := range map[spread][]float64{
+		{7, 7, 7}: {7}, {6, 5, 7}: {8, 4}, {3, 2, 4}: {100, 2, 4, 3, 0},
+	} {
+		if got := spreadOf(rounds); got != want {
+			t.Errorf("%v: got %v, want %v", rounds, got, want)
+		}
+	}
+}
+
+func TestWithin(t *testing.T) {
+	own := spread{1, 0.9, 1.1}
+	for _, c := range []struct {
+		ratio      spread
+		rate, time string
+	}{
+		{spread{1, 0.5, 2}, "yes", "yes"},
+		{spread{0.8, 0.7, 0.95}, "unclear", "yes"},
+		{spread{0.8, 0.7, 0.85}, "no", "yes"},
+		{spread{1.2, 1.05, 1.3}, "yes", "unclear"},
+		{spread{1.2, 1.15, 1.3}, "yes", "no"},
+	} {
+		rate, time := within(figure{name: perSecond}, c.ratio, own), within(figure{name: p50}, c.ratio, own)
+		if rate != c.rate || time != c.time {
+			t.Errorf("%v: got %q for a rate and %q for a time", c.ratio, rate, time)
+		}
+	}
 }
 
 func TestAProbeThatRunsOnceHasFiguresForEachRound(t *testing.T) {

@@ -11,17 +11,26 @@ import (
 	"unicode/utf8"
 )
 
-// spread is the median of the rounds, the least and the greatest.
-type spread struct{ median, least, most float64 }
+// spread is the median of the rounds, and their lower and upper quartile.
+type spread struct{ median, lower, upper float64 }
 
 func spreadOf(all []float64) spread {
 	all = slices.Sorted(slices.Values(all))
-	n := len(all)
-	return spread{(all[(n-1)/2] + all[n/2]) / 2, all[0], all[n-1]}
+	return spread{quartile(all, 2), quartile(all, 1), quartile(all, 3)}
+}
+
+// quartile returns the value after so many quarters of the sorted values. Between two of them it interpolates.
+func quartile(sorted []float64, quarters int) float64 {
+	at := (len(sorted) - 1) * quarters
+	i, share := at/4, float64(at%4)/4
+	if share == 0 {
+		return sorted[i]
+	}
+	return (1-share)*sorted[i] + share*sorted[i+1]
 }
 
 func (s spread) String() string {
-	return fmt.Sprintf("%s (%s..%s)", short(s.median), short(s.least), short(s.most))
+	return fmt.Sprintf("%s (%s..%s)", short(s.median), short(s.lower), short(s.upper))
 }
 
 // each computes a value of every round.
@@ -48,7 +57,7 @@ func short(v float64) string {
 
 // table returns the lines of the rows.
 func table(chosen []row, got *results) string {
-	lines := [][]string{{"row", "what", "this", "beside", "", "ratio (min..max)", "goal", "met"}}
+	lines := [][]string{{"row", "what", "this", "beside", "", "ratio (quartiles)", "goal", "met"}}
 	rounds := got.rounds[0]
 	for _, r := range chosen {
 		if why := cmp.Or(got.missing[r.of.probe], got.missing[r.beside.probe]); why != "" {
@@ -70,7 +79,10 @@ func median(rounds []round, f figure) string { return short(spreadOf(each(rounds
 // revisions returns the lines of another revision beside this one. Its own spread is that of the ratio of its two measurements
 // of a round, whichever stands above. What both spent in CPU says more than a time where others use the machine too.
 func revisions(chosen []row, got *results, ref string) string {
-	lines := [][]string{{"row", "what", "this", ref, "this / " + ref + " (min..max)", ref + " beside itself", "within that, or better", "CPU"}}
+	lines := [][]string{{
+		"row", "what", "this", ref, "this / " + ref + " (quartiles)", ref + " beside itself", "within that, or better",
+		"CPU",
+	}}
 	this, that, again := got.rounds[0], got.rounds[1], got.rounds[2]
 	var seen []figure
 	for _, r := range chosen {
@@ -91,20 +103,32 @@ func revisions(chosen []row, got *results, ref string) string {
 			itself = append(itself, own, 1/own)
 		}
 		ratio, own := spreadOf(ratios), spreadOf(itself)
-		within := "yes"
-		if f.rate() && ratio.median < own.least || !f.rate() && ratio.median > own.most {
-			within = "no"
-		}
 		spent := ""
 		if cost(that[0][f.probe]) > 0 {
 			spent = spreadOf(cpu).String()
 		}
 		lines = append(lines, []string{
 			r.id, f.String(), median(this, f), median(that, f), ratio.String(),
-			short(own.least) + ".." + short(own.most), within, spent,
+			short(own.lower) + ".." + short(own.upper), within(f, ratio, own), spent,
 		})
 	}
 	return align(lines)
+}
+
+// within judges the ratio to another revision by the quartiles of that revision's ratio to itself. A quarter of the
+// rounds of an equal revision is worse than these quartiles, so a median that is worse does not suffice for a "no".
+func within(f figure, ratio, own spread) string {
+	halfWorse, mostWorse := ratio.median > own.upper, ratio.lower > own.upper
+	if f.rate() {
+		halfWorse, mostWorse = ratio.median < own.lower, ratio.upper < own.lower
+	}
+	switch {
+	case mostWorse:
+		return "no"
+	case halfWorse:
+		return "unclear"
+	}
+	return "yes"
 }
 
 // cost is what a probe says about CPU.
@@ -112,7 +136,7 @@ func cost(of map[string]float64) float64 { return of[cpuEach] + of[cpuGB] }
 
 // measured returns the table of all that the probes found.
 func measured(got *results) string {
-	lines := [][]string{{"measured", "median (min..max)"}}
+	lines := [][]string{{"measured", "median (quartiles)"}}
 	rounds := got.rounds[0]
 	for _, p := range got.probes {
 		var parts []string
