@@ -83,9 +83,14 @@ const (
 	toSlave    = "slave" // the same brokers, with the client at the slave's node
 	toRocketMQ = "rocketmq"
 	toScratch  = "scratch" // brokers that only warm the clients, and are never measured
+
+	// toRocketProxy is RocketMQ with its proxy in a process of its own. It gets only some loads of sends.
+	toRocketProxy = "rocketmq-proxy"
 )
 
-var servers = []string{toServices, toBroker, toSlave, toRocketMQ}
+var servers = []string{toServices, toBroker, toSlave, toRocketMQ, toRocketProxy}
+
+func isRocketMQ(server string) bool { return server == toRocketMQ || server == toRocketProxy }
 
 // at names the probe of a load on a server.
 func (l load) at(server string) string {
@@ -100,11 +105,13 @@ func (l load) servers() []string {
 	if l.client.rows == rightsID {
 		return []string{toBroker, toGuarded}
 	}
-	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return s == toSlave && l != live })
+	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool {
+		return s == toSlave && l != live || s == toRocketProxy && l != classicSend1 && l != classicSend64
+	})
 }
 
 func (l load) probe(server string) probe {
-	if server == toRocketMQ {
+	if isRocketMQ(server) {
 		return probe{l.at(server), l.measure(server), besideProxy}
 	}
 	return probe{l.at(server), l.measure(server), applications}
@@ -159,7 +166,7 @@ func applicationRows() (all []row) {
 		}
 		for _, name := range names {
 			for _, server := range l.servers() {
-				if server != toRocketMQ {
+				if !isRocketMQ(server) {
 					all = append(all, l.over(server, name))
 				}
 			}
@@ -191,7 +198,10 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 			l = grpcPrefix + l
 		}
 		overRocket := r.id == applicationsID || r.id == classicID || r.id == productionID
-		if overRocket && !slices.Contains(someServers, toRocketMQ) {
+		if r.overProxy() && !slices.Contains(someServers, toRocketProxy) {
+			continue
+		}
+		if overRocket && !r.overProxy() && !slices.Contains(someServers, toRocketMQ) {
 			r.beside, r.goal = figure{}, 0
 		}
 		keep := true

@@ -97,6 +97,11 @@
 // grpc-send1, grpc-send64 and grpc-backlog. Each load has all its rounds before the next load begins. The parts of the
 // logs that no client will read become holes in their files, so that any number of rounds fits on the disk.
 //
+// The loads single, batch, send1 and send64 have a further server, rocketmq-proxy. It is a second RocketMQ 5.5.0 whose
+// proxy has a process of its own, in cluster mode and with a heap of 2 GiB. Its clients send to that proxy, so its
+// layout is like the layout of services. It is warmed as RocketMQ is, and a table of its own has the ratios of services
+// over it, without goals. It gets no backlog, because a backlog stalls there. A list in SERVERS can leave it out.
+//
 // Two steady loads imitate the OpenMessaging Benchmark. One Java producer sends asynchronously at an even pace for 5 s,
 // and one push consumer receives, on a new topic with 16 queues:
 //

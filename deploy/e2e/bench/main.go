@@ -103,7 +103,8 @@ func (r *testbed) report(ctx context.Context) {
 	if r.ref != "" {
 		fmt.Print(warmed(got), revisions(r.chosen, got, r.ref))
 	} else {
-		fmt.Print(table(r.chosen, got), measured(got), warmed(got), overRocketMQ(got), inProduction(r.chosen, got))
+		fmt.Print(table(r.chosen, got), measured(got), warmed(got), overRocketMQ(got), inProduction(r.chosen, got),
+			overSeparateProxy(r.chosen, got))
 	}
 	must.Do(err)
 }

@@ -101,8 +101,29 @@ func productionRows() (all []row) {
 			all = append(all, r)
 		}
 	}
-	return append(all, steadyRows()...)
+	return slices.Concat(all, steadyRows(), proxyRows())
 }
+
+// lightAtProxy names the light loads that RocketMQ's separate proxy gets.
+var lightAtProxy = []string{"single", "batch"}
+
+// proxyRows hold the separate services against RocketMQ with its separate proxy. They have only sends, because a
+// backlog stalls at that proxy.
+func proxyRows() (all []row) {
+	add := func(at func(server string) string) {
+		for _, name := range []string{perSecond, cpuEach} {
+			all = append(all, compare(productionID, at(toServices), at(toRocketProxy), name, 0))
+		}
+	}
+	for _, name := range lightAtProxy {
+		add(lightLoad{name: name}.at)
+	}
+	add(classicSend1.at)
+	add(classicSend64.at)
+	return all
+}
+
+func (r row) overProxy() bool { return strings.HasSuffix(r.beside.probe, ", "+toRocketProxy) }
 
 func productionProbes() (all []probe) {
 	for _, l := range lightLoads() {
@@ -115,6 +136,9 @@ func productionProbes() (all []probe) {
 		}
 		all = append(all, probe{l.at(toServices), l.measure(toServices), ours},
 			probe{l.at(toBroker), l.measure(toBroker), ours}, probe{l.at(toRocketMQ), l.measure(toRocketMQ), theirs})
+		if slices.Contains(lightAtProxy, l.name) {
+			all = append(all, probe{l.at(toRocketProxy), l.measure(toRocketProxy), theirs})
+		}
 	}
 	return all
 }

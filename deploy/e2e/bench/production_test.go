@@ -15,7 +15,11 @@ func TestEachLoadOfProductionIsAStage(t *testing.T) {
 		for _, stage := range stages(part) {
 			load, _, _ := strings.Cut(stage[0].name, ", ")
 			got = append(got, load)
-			if len(stage) != 3 {
+			want := 3
+			if slices.Contains([]string{"single", "batch", "classic send1", "classic send64"}, load) {
+				want++ // RocketMQ's separate proxy
+			}
+			if len(stage) != want {
 				t.Errorf("the stage of %s has %d servers", load, len(stage))
 			}
 		}
@@ -40,6 +44,18 @@ func TestInProduction(t *testing.T) {
 | catchup: p99 us | 10.0 | 0.80 (0.80..0.80) * | 0.80 (0.80..0.80) |
 | catchup: per second | 20.0 | 1.50 (1.50..1.50) | 0.50 (0.50..0.50) * |
 | fanout: cpu us each | 100 | | 0.50 (0.50..0.50) |`)
+}
+
+func TestOverSeparateProxy(t *testing.T) {
+	chosen, _ := choose(rows(), productionID, false)
+	chosen, _ = narrow(chosen, "single,batch", "services,rocketmq-proxy")
+	got := &results{missing: map[string]string{"batch, rocketmq-proxy": "it failed"}, rounds: [][]round{{{
+		"single, services": {perSecond: 30, cpuEach: 1}, "single, rocketmq-proxy": {perSecond: 20, cpuEach: 4},
+	}}}}
+	sameTable(t, inProduction(chosen, got)+overSeparateProxy(chosen, got), `
+| over RocketMQ 5.5.0 with its separate proxy | RocketMQ | services |
+| single: per second | 20.0 | 1.50 (1.50..1.50) |
+| single: cpu us each | 4.00 | 0.25 (0.25..0.25) |`)
 }
 
 func TestWhenALightLoadIsWarm(t *testing.T) {
@@ -79,7 +95,7 @@ func TestSimilarLoadsShareTheirWarmUp(t *testing.T) {
 	for _, w := range warmUpsOf(probesOf(chosen, false)) {
 		got = append(got, w.name)
 	}
-	if want := []string{"single, rocketmq", "batch, rocketmq"}; !slices.Equal(got, want) {
+	if want := []string{"single, rocketmq", "single, rocketmq-proxy", "batch, rocketmq"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

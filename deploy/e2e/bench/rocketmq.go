@@ -7,9 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
@@ -70,7 +73,8 @@ func (j javaProgram) awaitSlave(ctx context.Context, send func() error) {
 
 // rocketLayout says how RocketMQ differs from a plain pair.
 type rocketLayout struct {
-	proxy bool // The master has the proxy in its process, and the tables of the loads.
+	proxy bool // There is a proxy, and the master has the tables of the loads.
+	apart bool // That proxy has a process of its own, and serves all clients. Else it is inside the master.
 	zones bool // The slave replicates through a zoneLink.
 }
 
@@ -91,6 +95,8 @@ func (r *testbed) startRocketMQ(
 	startMaster := servers.StartBroker
 	if layout.proxy {
 		r.writeTables(servers.Store("master") + "/config")
+	}
+	if layout.proxy && !layout.apart {
 		startMaster = servers.StartBrokerWithProxy
 	}
 	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
@@ -107,15 +113,31 @@ func (r *testbed) startRocketMQ(
 		defer leave()
 		must.Dof(light.NewConn(connected, slave.Addr).SetMaster(master.Addr, s.link.addr), "tell the slave its master")
 	}
+	s.nameServer, s.broker, s.endpoint = servers.NameServer, master.Addr, master.Endpoint
+	if layout.apart {
+		proxy := startSeparateProxy(ctx, servers, flags)
+		s.nameServer, s.broker, s.endpoint = proxy.Remoting, proxy.Remoting, proxy.Endpoint
+	}
 	for _, server := range servers.All {
 		s.processes[server.Name] = unprofiled(server.PID())
 	}
-	s.nameServer, s.broker, s.endpoint = servers.NameServer, master.Addr, master.Endpoint
 	s.log, s.store = servers.Store("master")+"/commitlog", s.processes["master"]
 	for _, name := range []string{"master", "slave"} {
 		s.nodes = append(s.nodes, siteNode{servers.Store(name), processes{name: s.processes[name]}})
 	}
 	return s
+}
+
+// startSeparateProxy first waits until the name server knows the master, because the proxy would end otherwise.
+func startSeparateProxy(ctx context.Context, servers *rocketmq.Servers, flags []string) *rocketmq.Server {
+	connected, leave := withPatience(ctx)
+	defer leave()
+	names := light.NewConn(connected, servers.NameServer)
+	must.Do(wait.Limit{Patience: cluster.Patience, Pause: 50 * time.Millisecond}.For(connected, "the master's route",
+		func(context.Context) error { return names.KnowsTopic(sendTopic) }))
+	proxy := servers.StartProxy(ctx, flags)
+	servers.Await(ctx)
+	return proxy
 }
 
 // rocket is RocketMQ without a proxy, and its own client.

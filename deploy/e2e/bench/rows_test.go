@@ -234,6 +234,11 @@ func TestNarrow(t *testing.T) {
 		{"production", "flush1,send1", "broker,rocketmq", "classic send1, broker; classic send1, rocketmq; " +
 			"flush1, broker; flush1, rocketmq"},
 		{"production", "steady", "services,rocketmq", "classic steady, services; classic steady, rocketmq"},
+		{
+			"production", "send1,backlog", "services,rocketmq-proxy",
+			"classic send1, services; classic send1, rocketmq-proxy; classic backlog, services",
+		},
+		{"production", "batch", "services,rocketmq", "batch, services; batch, rocketmq"},
 		{"production", "grpc-steady", "broker", "steady, broker"},
 		{"production", "catchup", "services", "catchup, services"},
 		{"dedup", "large", "", largeWindow},

@@ -70,7 +70,7 @@ func (v *revision) site(ctx context.Context, server string, client javaClient) *
 	}
 	return shared(&v.inPart, server+" of "+v.name, func() *site {
 		switch server {
-		case toRocketMQ, toRocketMQ + inZones:
+		case toRocketMQ, toRocketMQ + inZones, toRocketProxy:
 			return v.startProxy(ctx, server, client)
 		case toRocketMQ + withSyncFlush:
 			return v.startProxy(ctx, server, client, syncFlush)
@@ -196,7 +196,7 @@ func (r *testbed) startProxy(ctx context.Context, server string, client javaClie
 		return rocketmq.ResolveProxy(ctx, r.dir, proxyVersion)
 	})
 	settings = append(settings, "maxTransferCountOnMessageInMemory="+widePull)
-	layout := rocketLayout{proxy: true, zones: strings.HasSuffix(server, inZones)}
+	layout := rocketLayout{proxy: true, apart: server == toRocketProxy, zones: strings.HasSuffix(server, inZones)}
 	s := r.startRocketMQ(ctx, q, rocketmq.Recommended, layout, settings...)
 	s.awaitSend(ctx)
 	if client != (javaClient{}) {

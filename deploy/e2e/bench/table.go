@@ -181,7 +181,7 @@ func inProduction(chosen []row, got *results) string {
 		hasGoal := func(form row) bool { return form.beside == r.beside && form.goal != 0 }
 		shown := slices.ContainsFunc(chosen, hasGoal) || r.beside.name == perSecond ||
 			strings.Contains(r.beside.probe, steadyLoad+", ")
-		if r.id != productionID || !shown || got.missing[r.of.probe]+got.missing[r.beside.probe] != "" {
+		if r.id != productionID || r.overProxy() || !shown || !got.hasBoth(r) {
 			continue
 		}
 		load, server, _ := strings.Cut(r.of.probe, ", ")
@@ -191,6 +191,23 @@ func inProduction(chosen []row, got *results) string {
 		lines[len(lines)-1][slices.Index(lines[0], server)] = r.starred(got.rounds[0])
 	}
 	return align(lines)
+}
+
+// overSeparateProxy returns the short table of the separate services beside RocketMQ with its separate proxy.
+func overSeparateProxy(chosen []row, got *results) string {
+	lines := [][]string{{"over RocketMQ " + proxyVersion + " with its separate proxy", "RocketMQ", toServices}}
+	for _, r := range chosen {
+		if load, _, _ := strings.Cut(r.of.probe, ", "); r.overProxy() && got.hasBoth(r) {
+			rounds := got.rounds[0]
+			lines = append(lines, []string{load + ": " + r.of.name, median(rounds, r.beside), r.starred(rounds)})
+		}
+	}
+	return align(lines)
+}
+
+// hasBoth reports whether neither probe of a row was left out.
+func (got *results) hasBoth(r row) bool {
+	return got.missing[r.of.probe] == "" && got.missing[r.beside.probe] == ""
 }
 
 // starred returns the row's ratio, with a star if it misses its goal.

@@ -69,7 +69,7 @@ func warmUpsOf(part []probe) (all []*warmUp) {
 	}
 	for _, l := range slices.Concat(loads, steadyLoads, signedLoads) {
 		plays := func(p probe) bool { return strings.HasPrefix(p.name, l.at("")) || l == live && p.part == idleQueues }
-		warms := func(p probe) bool { return p.name == l.at(toRocketMQ) }
+		warms := func(p probe) bool { return p.name == l.at(toRocketMQ) || p.name == l.at(toRocketProxy) }
 		if slices.ContainsFunc(part, plays) && !slices.ContainsFunc(part, warms) {
 			all = append(all, &warmUp{probe: l.probe(toScratch)})
 		}

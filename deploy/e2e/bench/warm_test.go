@@ -38,6 +38,7 @@ func TestWarmUpsSpareTheMeasuredTandem(t *testing.T) {
 		{"applications", "send1,tag", "services,broker", "send1, scratch; tag, scratch"},
 		{"production", "steady,grpc-steady", "", "classic steady, rocketmq; steady, rocketmq"},
 		{"production", "steady,grpc-steady", "services", "classic steady, scratch; steady, scratch"},
+		{"production", "send1", "services,rocketmq-proxy", "classic send1, rocketmq-proxy"},
 		{"idle", "", "", "live, scratch"},
 		{"rights", "", "", "signed send64, scratch; signed classic send64, scratch"},
 		{"dedup", "", "", "send1, scratch; send64, scratch; classic send1, scratch; classic send64, scratch"},

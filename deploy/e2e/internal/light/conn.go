@@ -19,6 +19,7 @@ const (
 	codeCreateTopic = 17
 	codeMaxOffset   = 30
 	codeHeartbeat   = 34
+	codeRoute       = 105
 	codeCreateGroup = 200
 	codeSend        = 310
 	codeSendBatch   = 320
@@ -113,6 +114,12 @@ func (c *Conn) call(code int32, fields []frame.Field, body []byte, result string
 // SetMaster tells a slave of RocketMQ 5 its master's addresses for clients and for replication.
 func (c *Conn) SetMaster(addr, haAddr string) error {
 	_, _, err := c.call(codeSetMaster, list("masterAddress", addr, "masterHaAddress", haAddr), nil, "")
+	return err
+}
+
+// KnowsTopic returns an error unless a name server has a route for the topic.
+func (c *Conn) KnowsTopic(topic string) error {
+	_, _, err := c.call(codeRoute, list("topic", topic), nil, "")
 	return err
 }
 

@@ -27,6 +27,7 @@ type Server struct {
 	Addr     string // where a name server or a broker serves the classic protocol
 	HAAddr   string // where a broker serves its slaves
 	Endpoint string // where a proxy serves gRPC clients
+	Remoting string // where a separate proxy serves classic clients, also as their name server
 	ready    string // what it prints when it is up
 }
 
@@ -66,14 +67,14 @@ func (s *Servers) StartBroker(ctx context.Context, name string, flags []string, 
 // StartBrokerWithProxy starts a broker that has the proxy in its process. It needs ResolveProxy.
 func (s *Servers) StartBrokerWithProxy(ctx context.Context, name string, flags []string, settings ...string) *Server {
 	broker, addr, haAddr := s.broker(name, flags, settings)
-	cmd, endpoint := s.proxy(name, flags, "-pm", "local", "-bc", filepath.Join(broker.Dir, "broker.conf"))
+	cmd, endpoint, _ := s.proxy(name, flags, "-pm", "local", "-bc", filepath.Join(broker.Dir, "broker.conf"))
 	return s.start(ctx, cmd, Server{Addr: addr, HAAddr: haAddr, Endpoint: endpoint, ready: proxyReady})
 }
 
 // StartProxy starts a proxy in a process of its own. Only such a proxy can receive from lite topics.
 func (s *Servers) StartProxy(ctx context.Context, flags []string) *Server {
-	cmd, endpoint := s.proxy("proxy", flags, "-pm", "cluster")
-	return s.start(ctx, cmd, Server{Endpoint: endpoint, ready: proxyReady})
+	cmd, endpoint, remoting := s.proxy("proxy", flags, "-pm", "cluster")
+	return s.start(ctx, cmd, Server{Endpoint: endpoint, Remoting: remoting, ready: proxyReady})
 }
 
 func (s *Servers) broker(name string, flags, settings []string) (cmd *exec.Cmd, addr, haAddr string) {
@@ -85,13 +86,13 @@ func (s *Servers) broker(name string, flags, settings []string) (cmd *exec.Cmd, 
 	return s.version.Broker(filepath.Join(s.dir, name), s.Store(name), port, flags, settings...), addr, haAddr
 }
 
-func (s *Servers) proxy(name string, flags []string, mode ...string) (cmd *exec.Cmd, endpoint string) {
+func (s *Servers) proxy(name string, flags []string, mode ...string) (cmd *exec.Cmd, endpoint, remoting string) {
 	dir, port := filepath.Join(s.dir, name), must.Get(s.ports.Take(2))
 	conf := write(dir, "proxy.json",
 		`{"rocketMQClusterName": "tandem", "localServeAddr": "127.0.0.1", "remotingAccessAddr": "127.0.0.1",`,
 		fmt.Sprintf(`"grpcServerPort": %d, "remotingListenPort": %d}`, port, port+1))
 	args := []string{"org.apache.rocketmq.proxy.ProxyStartup", "-pc", conf, "-n", s.NameServer}
-	return s.version.Java(dir, flags, append(args, mode...)...), spawn.Loopback(port)
+	return s.version.Java(dir, flags, append(args, mode...)...), spawn.Loopback(port), spawn.Loopback(port + 1)
 }
 
 func (s *Servers) start(ctx context.Context, cmd *exec.Cmd, server Server) *Server {
