@@ -158,9 +158,10 @@ fuzz: ## Each fuzz target for 30 s.
 	  for f in $$(go test -list '^Fuzz' $$p | grep '^Fuzz' || true); do go test -run '^$$' -fuzz "^$$f$$" -fuzztime 30s $$p; done; done
 
 .PHONY: bench
-bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m PROFILE=folder).
+bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m SECURE=1 PROFILE=folder).
 	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
-	  $(if $(WARM),-warm $(WARM)) $(if $(SUSTAIN),-sustain $(SUSTAIN)) $(if $(ROUNDS),-rounds $(ROUNDS))
+	  $(if $(WARM),-warm $(WARM)) $(if $(SUSTAIN),-sustain $(SUSTAIN)) $(if $(ROUNDS),-rounds $(ROUNDS)) \
+	  $(if $(filter-out 0,$(SECURE)),-secure)
 
 .PHONY: lint-deploy
 lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts and the workflow (needs micromamba).

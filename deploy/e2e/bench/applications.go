@@ -302,7 +302,7 @@ func (r *testbed) java(ctx context.Context, client javaClient) javaProgram {
 			must.Do(absent{err})
 		}
 		cmd := clients.Loads(ctx, r.folder(&r.inPart), client.name)
-		if client.rows == rightsID {
+		if client.rows == rightsID || r.secure {
 			cmd.Env = append(os.Environ(), "TANDEM_ACCESS_KEY="+account, "TANDEM_SECRET_KEY="+secret)
 		}
 		return r.startProgram(ctx, client.class, cmd)

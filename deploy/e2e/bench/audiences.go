@@ -29,7 +29,7 @@ func (s *site) join(ctx context.Context, count int, describe func(i int, c *ligh
 	var joining errgroup.Group
 	joining.SetLimit(8)
 	for i := range all {
-		all[i] = &light.Consumer{Conn: light.NewConn(ctx, s.broker), ID: fmt.Sprint("client-", i), Queues: queuesOfLoad}
+		all[i] = &light.Consumer{Conn: s.conn(ctx), ID: fmt.Sprint("client-", i), Queues: queuesOfLoad}
 		describe(i, all[i])
 		joining.Go(all[i].Join)
 	}
@@ -111,7 +111,7 @@ func besideCrowd(ctx context.Context, t trial) figures {
 	connected, leave := context.WithCancel(ctx)
 	defer leave()
 	var crowd light.Audience
-	ends := must.Get(light.NewConn(connected, t.site.broker).Ends(crowdTopic, queuesOfLoad))
+	ends := must.Get(t.site.conn(connected).Ends(crowdTopic, queuesOfLoad))
 	start(t.site.join(connected, crowdClients, func(i int, c *light.Consumer) {
 		c.Group, c.Topic, c.From, c.Audience = fmt.Sprint(crowdTopic, i%crowdGroups), crowdTopic, ends, &crowd
 		c.FirstWait = time.Second + light.PullWait*time.Duration(i)/crowdClients

@@ -135,6 +135,17 @@
 // send waits. So the load shows the waits of replication, but leaves out congestion control. Each of RocketMQ's
 // warm-up rounds begins with the load single.
 //
+// # TLS and rights
+//
+//	make bench ROWS=production LOADS=single,backlog SECURE=1 REF=388914c0
+//	make bench ROWS=production LOADS=single,backlog SECURE=1 SERVERS=services,broker
+//
+// With SECURE=1, Tandem's servers of each revision require TLS between all their processes, replication included, and
+// enforce rights. So a separate proxy reaches its storage by TLS and with the cluster key. The clients reach the proxy
+// in plain text. All of them sign with an account that is not Super, so its rules decide each request. A classic
+// signature covers the body, which costs CPU in the client and in the proxy. A server is measured only after it has
+// refused an unsigned send. SECURE=1 is refused with other rows, and beside RocketMQ, which has no such settings here.
+//
 // # Goals
 //
 // These are ratios over RocketMQ 5.5, for broker and then for separate services:

@@ -36,6 +36,7 @@ type settings struct {
 	disk           string
 	congestion     string
 	profile        string
+	secure         bool
 }
 
 func main() {
@@ -54,6 +55,7 @@ func main() {
 	flag.StringVar(&s.disk, "disk", tempOnDisk(), "folder for all files")
 	flag.StringVar(&s.congestion, "congestion", "", "congestion control of storages and plain streams; empty: the system's")
 	flag.StringVar(&s.profile, "profile", "", "folder for CPU profiles of the first round")
+	flag.BoolVar(&s.secure, "secure", false, "give the servers of the rows production TLS and enforced rights")
 	flag.Parse()
 	err := must.Try(func() { run(ctx, s) })
 	stop()
@@ -84,6 +86,9 @@ func run(ctx context.Context, s settings) {
 		s.servers = strings.Join([]string{toServices, toBroker, toSlave}, ",") // RocketMQ has no revisions
 	}
 	chosen := must.Get(narrow(must.Get(choose(rows(), s.rows, s.ref != "")), s.loads, s.servers))
+	if s.secure {
+		must.Do(checkSecure(chosen, s.servers))
+	}
 	if s.profile != "" {
 		must.Do(os.MkdirAll(s.profile, 0o755))
 	}

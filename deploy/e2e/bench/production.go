@@ -184,7 +184,7 @@ func (s *site) once(step string, prepare func()) {
 func (s *site) producer(ctx context.Context, conns int, topics ...string) *light.Producer {
 	p := &light.Producer{Topics: topics, Queues: queuesOfLoad, Body: lightBody, Timeout: lightTimeout}
 	for range conns {
-		p.Conns = append(p.Conns, light.NewConn(ctx, s.broker))
+		p.Conns = append(p.Conns, s.conn(ctx))
 	}
 	return p
 }

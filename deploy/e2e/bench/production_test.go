@@ -58,6 +58,21 @@ func TestOverSeparateProxy(t *testing.T) {
 | single: cpu us each | 4.00 | 0.25 (0.25..0.25) |`)
 }
 
+func TestCheckSecure(t *testing.T) {
+	for _, c := range []struct{ rows, servers, want string }{
+		{productionID, "services,broker", "<nil>"},
+		{productionID, "", "beside RocketMQ"},
+		{productionID, "broker,rocketmq", "beside RocketMQ"},
+		{productionID, "services,rocketmq-proxy", "beside RocketMQ"},
+		{"production,rmq", "services", "not with the rows rmq"},
+	} {
+		chosen, _ := choose(rows(), c.rows, false)
+		if err := checkSecure(chosen, c.servers); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
 func TestWhenALightLoadIsWarm(t *testing.T) {
 	w := &warmUp{probe: probe{name: "single, rocketmq"}}
 	if w.done(untilSteady) {

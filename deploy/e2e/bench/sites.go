@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
@@ -44,6 +45,7 @@ type site struct {
 	cold              span             // the backlog of the load catchup
 	coldRuns          int              // of that load, so far
 	group             *cluster.Cluster // Tandem only
+	account           light.Account    // of the light client; with -secure only
 	link              *zoneLink        // between the nodes of a server in two zones
 }
 
@@ -139,6 +141,10 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 		v.needs(rightsPackage)
 		must.Do(l.Secure(enforced))
 	}
+	if v.secure {
+		v.needs(rightsPackage)
+		must.Do(l.Secure(secured))
+	}
 	if server == toWindowed {
 		v.needs(dedupFile)
 	}
@@ -163,6 +169,16 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 		setWindow(ctx, s.group, "2m")
 	}
 	must.Do(s.group.AddProxy(ctx, s.group.Nodes[0], ofProxy...))
+	s.describeGroup()
+	if v.secure {
+		s.admitClients(ctx)
+		s.awaitRights(ctx)
+	}
+	return s
+}
+
+// describeGroup notes the addresses, the folders and the processes of a site of Tandem's.
+func (s *site) describeGroup() {
 	s.endpoint, s.atSlave = s.group.Nodes[0].ProxyAddr, s.group.Nodes[1].ProxyAddr
 	s.broker, s.log, s.store = s.endpoint, s.group.Nodes[0].Dir+"/commitlog", service{s.group.Nodes[0].Storage()}
 	for _, n := range s.group.Nodes {
@@ -173,7 +189,6 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 		s.nodes = append(s.nodes, node)
 		maps.Copy(s.processes, node.processes)
 	}
-	return s
 }
 
 // allowWidePulls returns the settings for a separate proxy. Brokers get theirs from l, which spares them a restart.

@@ -139,7 +139,7 @@ func disksAreBehind(vmstat string) bool {
 func (s *site) queued(ctx context.Context) (messages int64) {
 	ctx, leave := withPatience(ctx)
 	defer leave()
-	for _, end := range must.Get(light.NewConn(ctx, s.broker).Ends(sendTopic, queuesOfLoad)) {
+	for _, end := range must.Get(s.conn(ctx).Ends(sendTopic, queuesOfLoad)) {
 		messages += end
 	}
 	return messages

@@ -262,6 +262,10 @@ func machine(s settings) string {
 	if inMemory(s.disk) {
 		medium = "IN MEMORY"
 	}
-	return fmt.Sprintf("%d CPUs, %s, congestion control %s, files %s in %s",
-		runtime.NumCPU(), runtime.Version(), congestion, medium, s.disk)
+	security := ""
+	if s.secure {
+		security = ", with TLS and rights"
+	}
+	return fmt.Sprintf("%d CPUs, %s, congestion control %s, files %s in %s%s",
+		runtime.NumCPU(), runtime.Version(), congestion, medium, s.disk, security)
 }

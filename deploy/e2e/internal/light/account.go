@@ -19,6 +19,9 @@ import (
 // ErrBusy is the refusal of a request because of a quota or an overload.
 var ErrBusy = errors.New("too many requests")
 
+// ErrDenied is the refusal of a classic request whose account lacks the right, or is not known.
+var ErrDenied = errors.New("no permission")
+
 // Account signs requests. The zero value leaves them unsigned.
 type Account struct{ Name, Secret string }
 

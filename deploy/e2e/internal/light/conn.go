@@ -31,6 +31,7 @@ const (
 	codeLost      = -1 // not RocketMQ's: the connection has ended
 	codeOK        = 0
 	codeBusy      = 2
+	codeDenied    = 16
 	codeNoMessage = 19
 	codePullAgain = 20
 	codeNoOffset  = 22
@@ -60,6 +61,8 @@ func (a *answer) err() error {
 		return nil
 	case codeBusy:
 		return fmt.Errorf("%w, code %d: %s", ErrBusy, a.code, a.remark)
+	case codeDenied:
+		return fmt.Errorf("%w, code %d: %s", ErrDenied, a.code, a.remark)
 	case codeLost:
 		return fmt.Errorf("the connection has ended: %s", a.remark)
 	}
