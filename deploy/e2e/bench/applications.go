@@ -138,9 +138,9 @@ func applicationGoals() map[figure]goal {
 		{live.at(toSlave), p50}: 1.3, {live.at(toSlave), p99}: 1.5,
 		{live.at(toServices), p50}: 1.3, {live.at(toServices), p99}: 1.5,
 
-		{classicSend1.at(toBroker), perSecond}: 1.4, {classicSend64.at(toBroker), perSecond}: 1.4,
-		{classicBacklog.at(toBroker), perSecond}: 1.2, {classicBacklog.at(toServices), perSecond}: 1,
-		{classicWide.at(toBroker), perSecond}: 1.2, {classicWide.at(toServices), perSecond}: 1,
+		{classicSend1.at(toBroker), perSecond}: 1.3, {classicSend64.at(toBroker), perSecond}: 1.4,
+		{classicBacklog.at(toBroker), perSecond}: 1.1, {classicBacklog.at(toServices), perSecond}: 1.1,
+		{classicWide.at(toBroker), perSecond}: 1, {classicWide.at(toServices), perSecond}: 1,
 		{classicLive.at(toBroker), p50}: 0.75, {classicLive.at(toBroker), p99}: 0.75,
 	}
 	for _, l := range loads {

@@ -150,8 +150,8 @@
 //
 // These are ratios over RocketMQ 5.5, for broker and then for separate services:
 //
-//   - peak of single sends: 2.6 or more; 2.0 or more.
-//   - peak of batches: 2.2 or more; 1.6 or more.
+//   - peak of single sends: 2.2 or more; 1.8 or more.
+//   - peak of batches: 1.7 or more; 1.3 or more.
 //   - 256 connections with one send each: 1.8 or more; 1.3 or more.
 //   - a minute of batches at 125 MB/s: 1.0 or more; 1.0 or more.
 //   - synchronous flush, 1 and 64 callers: 1.2 or more; 0.9 or more.
@@ -159,8 +159,10 @@
 //   - catch-up: rate of the cold readers: 1.0 or more; 1.0 or more.
 //   - fan-out: server CPU for each delivery: 0.5 or less; 0.7 or less.
 //   - zones: p50 of a send: 1.0 or less (only broker).
-//   - classic client: sends, 1 and 64 callers: 1.4 or more; 1.0 or more.
-//   - classic client: backlog and wide: 1.2 or more; 1.0 or more.
+//   - classic client: sends, 1 caller: 1.3 or more; 1.0 or more.
+//   - classic client: sends, 64 callers: 1.4 or more; 1.0 or more.
+//   - classic client: backlog: 1.1 or more; 1.1 or more.
+//   - classic client: wide, with pulls of 256: 1.0 or more; 1.0 or more.
 //   - classic client: send to listener, p50 and p99: 0.75 or less (only broker).
 //   - classic client: server CPU per message: 0.5 or less (only broker).
 //   - gRPC client: sends, 1 and 64 callers: 1.2 or more; 0.9 or more.

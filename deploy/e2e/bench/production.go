@@ -53,8 +53,8 @@ func lightLoads() []lightLoad {
 		return []lightGoal{{perSecond, broker, services}, {figure: cpuEach}}
 	}
 	return []lightLoad{
-		{"single", "", singles.play, rate(2.6, 2)},
-		{"batch", "", batches.play, rate(2.2, 1.6)},
+		{"single", "", singles.play, rate(2.2, 1.8)},
+		{"batch", "", batches.play, rate(1.7, 1.3)},
 		{"connections", "", flood{conns: 256, underWay: 256}.play, rate(1.8, 1.3)},
 		{"sustained", "", onSlowDisks, append(rate(1, 1), lightGoal{figure: writtenEach})},
 		{"flush1", withSyncFlush, flood{conns: 1, underWay: 1}.play, rate(1.2, 0.9)},

@@ -111,7 +111,7 @@ func TestNamesSuffice(t *testing.T) {
 
 func TestOverRocketMQ(t *testing.T) {
 	got := &results{rounds: [][]round{nil}, missing: map[string]string{live.at(toServices): "it failed"}}
-	for _, n := range []float64{100, 130, 150} {
+	for _, n := range []float64{100, 120, 150} {
 		got.rounds[0] = append(got.rounds[0], round{
 			classicSend1.at(toBroker):   {perSecond: n, p50: 1, p99: 3, cpuEach: 1},
 			classicSend1.at(toRocketMQ): {perSecond: 100, p50: 2, p99: 4, cpuEach: 4},
@@ -126,7 +126,7 @@ func TestOverRocketMQ(t *testing.T) {
 	sameTable(t, overRocketMQ(got), `
 | over RocketMQ 5.5.0 (* misses its goal) | rate | p50 | p99 | server CPU |
 | live, broker | | 0.50 (0.50..0.50) | 1.00 (1.00..1.00) * | 0.50 (0.50..0.50) * |
-| classic send1, broker | 1.30 (1.15..1.40) * | 0.50 (0.50..0.50) | 0.75 (0.75..0.75) | 0.25 (0.25..0.25) |`)
+| classic send1, broker | 1.20 (1.10..1.35) * | 0.50 (0.50..0.50) | 0.75 (0.75..0.75) | 0.25 (0.25..0.25) |`)
 }
 
 // roundsOf are those of a probe that found these rates, and times that are a tenth of them.
