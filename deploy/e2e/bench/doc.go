@@ -110,7 +110,9 @@
 //
 // Their figures are the CPU of all server processes for each message, idling included, and p50 and p99 from the send to
 // the listener. They have no goals. The clients start, and pass 320 messages, before the measurement begins. In a
-// warm-up round they pass 5,000, because the JVMs would not compile their code at the steady pace.
+// warm-up round they pass 5,000, because the JVMs would not compile their code at the steady pace. On two cores,
+// the classic client and its server can take nearly all CPU. A server that falls behind answers a pull with more
+// messages, which lowers its CPU for each. So judge that figure together with the latencies.
 //
 // Other topics have 8 queues. RocketMQ has the collector settings of its own start script, and longer limits for its
 // send queue, so that it refuses no send. A measurement of 2 s shows a burst. The CPU time of `fanout` includes what a
