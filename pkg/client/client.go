@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/roster"
@@ -45,6 +46,8 @@ type Options struct {
 	Network *network.Network
 	// InProcess returns the storage of the caller's process that has an address, or nil; may be nil.
 	InProcess func(addr string) InProcess
+	// WrapConnection is for Tandem's proxy, which carries the sends and reads to a storage in its own way; may be nil.
+	WrapConnection func(addr string, conn grpc.ClientConnInterface) grpc.ClientConnInterface
 }
 
 // Client speaks to the nodes of one broker. All methods may be called concurrently.
@@ -70,7 +73,7 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	set, err := nodes.NewStorages(o.Addresses, dialer, o.Network, o.Roster)
+	set, err := nodes.NewStorages(o.Addresses, dialer, o.Network, o.Roster, o.WrapConnection)
 	if err != nil {
 		return nil, err
 	}

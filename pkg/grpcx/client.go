@@ -67,6 +67,7 @@ func (o ClientOptions) orDefault() ClientOptions {
 // one per connection.
 type Dialer struct {
 	opts    []grpc.DialOption
+	creds   credentials.TransportCredentials
 	network *network.Network
 	dial    func(ctx context.Context, addr string) (net.Conn, error) // nil: the network connects
 }
@@ -85,7 +86,7 @@ func NewDialer(o ClientOptions) (*Dialer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dialer{opts: dialOptions(o, creds), network: o.Network, dial: o.Dial}, nil
+	return &Dialer{opts: dialOptions(o, creds), creds: creds, network: o.Network, dial: o.Dial}, nil
 }
 
 func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc.DialOption {

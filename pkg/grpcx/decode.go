@@ -44,11 +44,6 @@ type undecoded struct {
 	large   mem.Buffer // nil: request is decoded
 }
 
-// selfDecoding is a request that reads its own encoding, and bounds the memory for that.
-type selfDecoding interface {
-	UnmarshalBuffers(data mem.BufferSlice) error
-}
-
 // codec is gRPC's, but leaves a large request to the decoder: a codec cannot wait, or choose the status of a refusal.
 type codec struct{ encoding.CodecV2 }
 
@@ -58,9 +53,6 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	u, ok := v.(*undecoded)
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
-	}
-	if own, ok := u.request.(selfDecoding); ok {
-		return own.UnmarshalBuffers(data)
 	}
 	if _, known := u.request.(proto.Message); !known || data.Len() < scannedFrom {
 		return c.CodecV2.Unmarshal(data, u.request)

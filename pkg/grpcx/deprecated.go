@@ -1,6 +1,17 @@
 package grpcx
 
-import "github.com/tandemlog/tandem/pkg/network"
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tandemlog/tandem/pkg/network"
+)
+
+// ReplyInPlace has no effect. The reply that the handler returns is encoded as a whole.
+//
+// Deprecated: Leave the call out.
+func ReplyInPlace(context.Context, []byte, proto.Message) {}
 
 // IsDirect reports whether a server of the running program has addr as its ServerOptions.Direct.
 //

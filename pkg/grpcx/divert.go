@@ -2,6 +2,7 @@ package grpcx
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -32,7 +33,8 @@ type diverting struct {
 }
 
 func newDiverting(o ServerOptions, creds credentials.TransportCredentials, m *instruments) diverting {
-	d := diverting{TransportCredentials: creds, to: o.OtherProtocol, plain: o.Permissive || !o.TLS.Enabled(), meters: m}
+	d := diverting{TransportCredentials: creds, to: o.OtherProtocol, meters: m}
+	d.plain = o.Permissive || o.TLS.takesPlain || !o.TLS.Enabled()
 	if p, ok := creds.(permissive); ok {
 		creds, d.config = p.TransportCredentials, sync.OnceValues(selfSigned)
 	}
@@ -128,6 +130,39 @@ func (s *Server) Secure(raw net.Conn) (net.Conn, error) {
 		return nil, err
 	}
 	return secured, raw.SetDeadline(time.Time{})
+}
+
+// emptySettings is the frame with which an HTTP/2 server may begin.
+const emptySettings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
+// RefuseOther closes a connection that ServerOptions.OtherProtocol does not admit. It counts as a failed handshake. The
+// caller gets the first bytes of a gRPC server, by which a slave at the wrong port names its mistake.
+func (s *Server) RefuseOther(conn net.Conn, why error) {
+	s.meters.handshakeFailed(conn, why)
+	_, _ = io.WriteString(conn, emptySettings) // The caller may have left.
+	_ = conn.Close()
+}
+
+// DialOther makes a connection to host:port that the server there hands to its ServerOptions.OtherProtocol. It has the
+// TLS of the Dialer's gRPC connections. A server of this process has no such port, and yields errors.ErrUnsupported.
+func (d *Dialer) DialOther(ctx context.Context, addr string) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil || d.network.Nodes().At(localKey(addr)) != nil {
+		return nil, errors.ErrUnsupported
+	}
+	conn, err := d.connect(ctx, addr)
+	files, hasTLS := d.creds.(*following)
+	if err != nil || !hasTLS {
+		return conn, err
+	}
+	config := files.ring.currentConfig().Clone()
+	config.ServerName = cmp.Or(config.ServerName, host)
+	secured := tls.Client(conn, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		_ = conn.Close() // The handshake's error says more.
+		return nil, err
+	}
+	return secured, nil
 }
 
 // CloseWrite ends only the sending half of a connection that ServerOptions.OtherProtocol or Secure has returned.

@@ -45,10 +45,12 @@ func Enter[R any](ctx context.Context, e *Entry, handle func(context.Context) (R
 	done := make(chan error, 1)
 	s.spawn(func() {
 		defer s.calls.end(e.to.method)
-		done <- e.run(call, func(ctx context.Context) (err error) {
+		held, err := e.run(call, func(ctx context.Context) (err error) {
 			reply, err = handle(ctx)
 			return err
 		})
+		held.end()
+		done <- err
 	})
 	var err error
 	select {
@@ -68,6 +70,23 @@ func Enter[R any](ctx context.Context, e *Entry, handle func(context.Context) (R
 		err = status.FromContextError(ctx.Err()).Err()
 	}
 	return none, FromStatus(err)
+}
+
+// Run is Enter on the goroutine of a stream's handler, for a call that has come by another protocol. handle returns the
+// bytes of its reply. They count as the memory of a reply until answer, which gets the call's status, has returned.
+func (e *Entry) Run(ctx context.Context, handle func(context.Context) (int, error), answer func(error)) {
+	e.server.awaitTurn(e.to.method)
+	var replyBytes int
+	held, err := e.run(ctx, func(ctx context.Context) (err error) {
+		replyBytes, err = handle(ctx)
+		return err
+	})
+	if held != nil {
+		held.keep(int64(replyBytes))
+		held.stalled.Reset(e.server.memory.stall)
+	}
+	answer(err)
+	held.end()
 }
 
 // spawn runs f beside the caller, which must be able to give up a handler that hangs in a disk.
@@ -104,8 +123,8 @@ type Measurement struct{ observed observation }
 // End records the call with its result.
 func (m Measurement) End(err error) { m.observed.end(ToStatus(err)) }
 
-// run returns the status of handle.
-func (e *Entry) run(ctx context.Context, handle func(context.Context) error) (err error) {
+// run returns the status of handle, and the memory for its reply or nil.
+func (e *Entry) run(ctx context.Context, handle func(context.Context) error) (held *hold, err error) {
 	s, start := e.server, time.Now()
 	ctx, observed := s.observer.begin(ctx, e.to)
 	defer func() {
@@ -120,11 +139,9 @@ func (e *Entry) run(ctx context.Context, handle func(context.Context) error) (er
 		observed.end(err)
 	}()
 	if e.large {
-		h, err := s.memory.take(ctx, s.memory.replies)
-		if err != nil {
-			return err
+		if held, err = s.memory.take(ctx, s.memory.replies); err != nil {
+			return nil, err
 		}
-		defer h.end()
 	}
-	return handle(ctx)
+	return held, handle(ctx)
 }

@@ -153,9 +153,12 @@ type hold struct {
 	stalled *time.Timer // gives all back
 }
 
+// end gives all back. The hold may be nil.
 func (h *hold) end() {
-	h.stalled.Stop()
-	h.keep(0)
+	if h != nil {
+		h.stalled.Stop()
+		h.keep(0)
+	}
 }
 
 // keep gives back all but n bytes, if there are more.

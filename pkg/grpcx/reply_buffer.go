@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/proto"
 )
 
 // pooledFrom is the size from which a reply's buffer is worth pooling, bytes.
@@ -16,7 +15,6 @@ const pooledFrom = 8 << 10
 type pooledReply struct {
 	reply   any
 	buffers []*[]byte
-	others  proto.Message // see ReplyInPlace; nil: reply is encoded as a whole
 }
 
 type pooledReplyKey struct{}
@@ -31,15 +29,6 @@ func ReplyBuffer(ctx context.Context, size int) []byte {
 	b := mem.DefaultBufferPool().Get(size)
 	p.buffers = append(p.buffers, b)
 	return *b
-}
-
-// ReplyInPlace says that the start of a call's only ReplyBuffer has fields of the reply in their encoded form, and that
-// others has its remaining fields. The buffer is then sent without a copy. The handler still returns the whole reply.
-func ReplyInPlace(ctx context.Context, encoded []byte, others proto.Message) {
-	p, _ := ctx.Value(pooledReplyKey{}).(*pooledReply)
-	if p != nil && len(p.buffers) == 1 && len(encoded) >= pooledFrom && &encoded[0] == &(*p.buffers[0])[0] {
-		*p.buffers[0], p.others = (*p.buffers[0])[:len(encoded)], others
-	}
 }
 
 // poolReplies returns desc with handlers that may call ReplyBuffer, for the methods with these full names.
@@ -69,10 +58,6 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	p, ok := v.(*pooledReply)
 	if !ok {
 		return c.CodecV2.Marshal(v)
-	}
-	if p.others != nil {
-		data, err := c.CodecV2.Marshal(p.others)
-		return append(data, mem.NewBuffer(p.buffers[0], mem.DefaultBufferPool())), err
 	}
 	data, err := c.CodecV2.Marshal(p.reply)
 	for _, b := range p.buffers {

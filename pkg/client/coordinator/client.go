@@ -63,7 +63,7 @@ const (
 )
 
 // Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage, Network and the providers
-// count, and so does Config.Conns. Credentials that only one of them has count for both.
+// count, and so do Config.Conns and Storage.WrapConnection. Credentials that only one of them has count for both.
 // Storages and config sync nodes share one Roster: Storage.Roster if it is set, else Config.Roster.
 type Options struct {
 	Storage client.Options
@@ -122,7 +122,9 @@ func Dial(o Options) (*Client, error) {
 		return nil, err
 	}
 	o.Config.Roster = cmp.Or(o.Storage.Roster, o.Config.Roster, roster.New(roster.Options{}))
-	if c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer, o.Storage.Network, o.Config.Roster); err != nil {
+	c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer, o.Storage.Network, o.Config.Roster,
+		o.Storage.WrapConnection)
+	if err != nil {
 		return nil, err
 	}
 	c.detours = nodes.NewDetours(c.storages)

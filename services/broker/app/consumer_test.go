@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,15 +15,19 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
@@ -29,28 +35,69 @@ import (
 type consuming struct {
 	*readRig
 	groupnode.ConsumeClient
-	inProcess bool
+	inProcess, onLanes bool
 }
 
-// withBothConsumers runs a test over gRPC and in the process.
-func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
+// withEachConsumer runs a test for each way to a storage.
+func withEachConsumer(t *testing.T, test func(*testing.T, consuming)) {
 	t.Parallel()
-	for name, inProcess := range map[string]bool{"over gRPC": false, "in the process": true} {
-		t.Run(name, func(t *testing.T) {
+	for _, way := range []string{"over gRPC", "on lanes", "in the process"} {
+		t.Run(way, func(t *testing.T) {
 			t.Parallel()
+			inProcess := way == "in the process"
 			r := startReadRig(t, inProcess)
 			if offered := groupnode.CoordinatorFinder(nil)(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
 				t.Fatalf("the coordinator is offered: %v", offered)
 			}
+			storage := client.Options{Addresses: []string{r.cfg.Storage.Advertise}}
+			if way == "on lanes" {
+				storage.WrapConnection = onlyLanes(t)
+			}
 			c, err := coordinator.Dial(coordinator.Options{
-				Storage:   client.Options{Addresses: []string{r.cfg.Storage.Advertise}},
+				Storage:   storage,
 				Config:    config.Options{Addresses: []string{r.cfg.ConfigSync.Advertise}},
 				InProcess: groupnode.CoordinatorFinder(nil), InProcessStorage: groupnode.StorageFinder(nil),
 			})
 			r.must(err)
 			t.Cleanup(func() { _ = c.Close() })
-			test(t, consuming{r, groupnode.NewConsumeClient(nil, c), inProcess})
+			test(t, consuming{r, groupnode.NewConsumeClient(nil, c), inProcess, way == "on lanes"})
 		})
+	}
+}
+
+// onlyLanes returns a client.Options.WrapConnection that repeats each read until a lane has carried it.
+func onlyLanes(t *testing.T) func(string, grpc.ClientConnInterface) grpc.ClientConnInterface {
+	t.Helper()
+	lanes := &lane.Dialer{
+		MaxMessage: grpcx.DefaultMaxMessage, Log: slog.Default(),
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		},
+	}
+	return func(addr string, conn grpc.ClientConnInterface) grpc.ClientConnInterface {
+		return untilALaneCarries{lanes.Wrap(addr, withoutReads{conn})}
+	}
+}
+
+var errNoLane = errors.New("no lane has carried the read")
+
+type withoutReads struct{ grpc.ClientConnInterface }
+
+func (c withoutReads) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
+	if method == storagev1.MessageService_Get_FullMethodName || method == storagev1.MessageService_GetMany_FullMethodName {
+		return errNoLane
+	}
+	return c.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
+}
+
+type untilALaneCarries struct{ grpc.ClientConnInterface }
+
+func (c untilALaneCarries) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
+	for {
+		err := c.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
+		if !errors.Is(err, errNoLane) || !backoff.Sleep(ctx, time.Millisecond) {
+			return err
+		}
 	}
 }
 
@@ -60,7 +107,7 @@ func (c consuming) read(req *storagev1.GetRequest) (groupnode.ReadResult, error)
 }
 
 func TestConsumerReadsRecords(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		c.store(6)
 		for _, tc := range []struct {
 			req  *storagev1.GetRequest
@@ -86,7 +133,7 @@ func TestConsumerReadsRecords(t *testing.T) {
 				if !bytes.Equal(v.Body, orderOf(v.QueueOffset).GetBody()) {
 					t.Errorf("%v: the body at %d is %.20q", tc.req, v.QueueOffset, v.Body)
 				}
-				if c.inProcess && &(*got.Buffer)[at] != &rec[0] {
+				if (c.inProcess || c.onLanes) && &(*got.Buffer)[at] != &rec[0] {
 					t.Errorf("%v: the record %d is not at byte %d of the buffer", tc.req, v.QueueOffset, at)
 				}
 				offsets, at = append(offsets, v.QueueOffset), at+record.PatchedSize(&v, 50)
@@ -100,7 +147,7 @@ func TestConsumerReadsRecords(t *testing.T) {
 }
 
 func TestAWideReadHasTheRecordsOfAUsualOne(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		c.store(pullSize)
 		for _, tags := range []string{"", "BB", "other"} {
 			want, err := c.read(&storagev1.GetRequest{MaxMessages: pullSize, TagFilter: tags})
@@ -113,8 +160,46 @@ func TestAWideReadHasTheRecordsOfAUsualOne(t *testing.T) {
 	})
 }
 
+// The proxy overwrites the buffer of each answer, which must therefore have no record of a later pull. The tags of the
+// messages have the same hash, so the storage drops records after it has chosen their buffers.
+func TestAnswersOfAReadAheadShareNoBuffer(t *testing.T) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
+		const stored = 300
+		c.store(stored)
+		room := groupnode.Padding{Front: 100, PerRecord: 50}
+		for _, tc := range []struct {
+			tags  string
+			sizes []int32
+			step  int64
+		}{{"", []int32{8}, 1}, {"", []int32{8, 8, 8, 3, 16}, 1}, {"BB", []int32{8}, 2}, {"BB", []int32{1, 4}, 2}} {
+			by, next, want := new(coordinator.Serving), int64(0), tc.step-1
+			for i := 0; next < stored; i++ {
+				got, err := c.Read(c.bounded(), by, &storagev1.GetRequest{
+					Topic: "orders", QueueOffset: next, TagFilter: tc.tags, MaxMessages: tc.sizes[i%len(tc.sizes)], MaxBytes: 1 << 20,
+				}, room)
+				c.must(err)
+				for _, raw := range got.GetRecords() {
+					var v record.View
+					if _, _, err := record.CheckView(raw, 0, record.CheckOptions{CRC: true}, &v); err != nil || v.QueueOffset != want {
+						t.Fatalf("%v: the record %d is read as %d, %v", tc, want, v.QueueOffset, err)
+					}
+					want += tc.step
+				}
+				if next = got.GetNextQueueOffset(); got.Buffer != nil {
+					clear(*got.Buffer)
+				} else if len(tc.sizes) == 1 && tc.tags == "" && (c.inProcess || c.onLanes) {
+					t.Fatalf("the pull that ends at %d has no buffer of its own", next)
+				}
+			}
+			if want < stored {
+				t.Errorf("%v: the records from %d on are missing", tc, want)
+			}
+		}
+	})
+}
+
 func TestConsumerRefusesReads(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		c.store(1)
 		_, err := c.read(&storagev1.GetRequest{MaxMessages: -1})
 		if e := errdefs.As(err); e == nil || e.Class != errdefs.InvalidArgument || e.Field != "max_messages" {
@@ -131,7 +216,7 @@ func TestConsumerRefusesReads(t *testing.T) {
 }
 
 func TestConsumerGetsNoDamagedRecord(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		stored := c.store(3)
 		f, err := os.OpenFile(filepath.Join(c.cfg.StorePathRootDir, "commitlog", fmt.Sprintf("%020d", 0)), os.O_RDWR, 0)
 		c.must(err)
@@ -155,7 +240,7 @@ func TestConsumerGetsNoDamagedRecord(t *testing.T) {
 }
 
 func TestAReceiveGoesAroundDamage(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		stored := c.store(5)
 		node, err := c.storage.Admin(c.cfg.Storage.Advertise)
 		c.must(err)
@@ -199,7 +284,7 @@ func (c consuming) lease(group, topic string, n int) (handles, what []string) {
 }
 
 func TestConsumerLeasesAndSettles(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		c.store(3)
 		handles, what := c.lease("g", "orders", 3)
 		if !slices.Equal(what, []string{"0/1", "1/1", "2/1"}) {
@@ -228,7 +313,7 @@ func TestConsumerLeasesAndSettles(t *testing.T) {
 }
 
 func TestConsumerWaitsForALease(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		req := coordinator.Request{Group: "g", Topic: "orders", Start: coordinator.StartEarliest, Wait: time.Millisecond}
 		if b, err := c.Receive(c.bounded(), req); err != nil || len(b.Messages) > 0 {
 			t.Fatalf("an empty topic: %v, %v", b, err)

@@ -30,7 +30,7 @@ func TestABrokerNeedsNoSocketAtItsAdvertisedAddresses(t *testing.T) {
 }
 
 func TestATransactionEndsAlikeInBothWays(t *testing.T) {
-	withBothConsumers(t, func(t *testing.T, c consuming) {
+	withEachConsumer(t, func(t *testing.T, c consuming) {
 		c.store(1)
 		nodes, err := client.Dial(c.bounded(), client.Options{
 			Addresses: []string{c.cfg.Storage.Advertise}, InProcess: groupnode.TransactionStorageFinder(nil),

@@ -26,6 +26,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -416,8 +417,9 @@ func (a *app) providers() grpcx.Providers {
 
 func (a *app) openServer() error {
 	var err error
+	lanes := lane.NewServer(func(conn net.Conn, why error) { a.server.RefuseOther(conn, why) })
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
-		Guard: a.rights, StopTimeLeft: a.env.StopTimeLeft, Advertise: a.cfg.Advertise,
+		OtherProtocol: lanes.Accept, Guard: a.rights, StopTimeLeft: a.env.StopTimeLeft, Advertise: a.cfg.Advertise,
 		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), Network: a.env.Machine.Network, MemoryLimit: a.env.MemoryLimit(),
 		PacedService:  storagev1.MessageService_ServiceDesc.ServiceName,
@@ -442,8 +444,10 @@ func (a *app) openServer() error {
 	storagev1.RegisterMessageServiceServer(a.server, messages)
 	sends := rpc.NewSends(messages, a.server, rpc.SendOptions{
 		MaxRequest: a.maxMessage(), Tracer: a.env.TracerProvider, Log: a.env.Logger, AutoFailover: a.cfg.HA.Failover,
+		Lanes: lanes,
 	})
 	storagev1.RegisterSendServiceServer(a.server, sends)
+	storagev1.RegisterLaneServiceServer(a.server, rpc.NewLanes(lanes, messages, a.server))
 	a.inProcess = rpc.NewInProcess(sends, a.server)
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()

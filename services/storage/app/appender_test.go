@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"strings"
@@ -13,9 +14,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
@@ -29,11 +32,20 @@ type appenderRig struct {
 // appenderTo returns an appender that takes the first node for the master.
 func appenderTo(t *testing.T, nodes ...*node) *appenderRig {
 	t.Helper()
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{})
+	testkit.Must(t, err)
+	lanes := &lane.Dialer{Dial: dialer.DialOther, MaxMessage: grpcx.DefaultMaxMessage, Log: slog.Default()}
+	return appenderWith(t, client.Options{WrapConnection: lanes.Wrap}, nodes...)
+}
+
+func appenderWith(t *testing.T, o client.Options, nodes ...*node) *appenderRig {
+	t.Helper()
 	var addresses []string
 	for _, n := range nodes {
 		addresses = append(addresses, n.cfg.Listen)
 	}
-	c, err := client.Dial(t.Context(), client.Options{Addresses: addresses})
+	o.Addresses = addresses
+	c, err := client.Dial(t.Context(), o)
 	testkit.Must(t, err)
 	a := groupnode.NewAppender(nil, c)
 	t.Cleanup(func() {
@@ -44,18 +56,22 @@ func appenderTo(t *testing.T, nodes ...*node) *appenderRig {
 	return &appenderRig{a, t}
 }
 
-// withBothAppenders runs a test in both forms. start starts nodes, the first of which may be in the appender's process.
-func withBothAppenders(t *testing.T, test func(t *testing.T, start func(nodes ...*node) *appenderRig)) {
+// withEachAppender runs a test for each way to a storage. start starts nodes, the first of which may be in the
+// appender's process.
+func withEachAppender(t *testing.T, test func(t *testing.T, start func(nodes ...*node) *appenderRig)) {
 	t.Parallel()
-	for name, inProcess := range map[string]bool{"in the process": true, "over gRPC": false} {
-		t.Run(name, func(t *testing.T) {
+	for _, way := range []string{"in the process", "over gRPC", "with lanes"} {
+		t.Run(way, func(t *testing.T) {
 			t.Parallel()
 			test(t, func(nodes ...*node) *appenderRig {
-				nodes[0].inBroker = inProcess
+				nodes[0].inBroker = way == "in the process"
 				for _, n := range nodes {
 					n.start()
 				}
 				nodes[0].awaitWritable().awaitSlaves(int32(len(nodes) - 1))
+				if way == "over gRPC" {
+					return appenderWith(t, client.Options{}, nodes...)
+				}
 				return appenderTo(t, nodes...)
 			})
 		})
@@ -83,7 +99,7 @@ func (r *appenderRig) mustAppend(p groupnode.Put) []*client.Result {
 }
 
 func TestAnAppenderStoresAllOfAMessage(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		r := start(g...)
 		props := map[string]string{"TAGS": "a", "KEYS": "k l", "UNIQ_KEY": "id", "größe": "1"}
@@ -111,7 +127,7 @@ func TestAnAppenderStoresAllOfAMessage(t *testing.T) {
 }
 
 func TestAnAppenderNamesWhatItRefuses(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		n := alone(t)
 		r, beyond := start(n), putOf("x")
 		beyond.QueueID = 1000
@@ -131,7 +147,7 @@ func TestAnAppenderNamesWhatItRefuses(t *testing.T) {
 
 // Every seventh put is refused, which the puts behind it must not pass or overtake.
 func TestAnAppenderKeepsTheTurns(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		r := start(g...)
 		var lines turn.Lines
@@ -160,7 +176,7 @@ func TestAnAppenderKeepsTheTurns(t *testing.T) {
 }
 
 func TestAnAppenderFollowsTheMaster(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		r := start(g...)
 		r.mustAppend(putOf("old"))
@@ -181,7 +197,7 @@ func hangInTheLog(t *testing.T, disk *memfs.FS) *testkit.Hang {
 }
 
 func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		n := alone(t, func(c *Config) { c.FlushDiskType = syncFlush }) // appends are writes then, not stores to a map
 		disk := n.inMemory()
 		r := start(n)
@@ -310,7 +326,7 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 
 // A put that is in the log of a lost master may still be repeated, so the next put must not reach the new master first.
 func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g, other := group(t, syncMaster, 1), alone(t).start().awaitWritable()
 		g[0].cfg.SlaveTimeout, g[1].cfg.FlushDiskType = time.Minute, syncFlush
 		disk := g[1].inMemory()
@@ -350,7 +366,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 
 // A put that was refused may be tried again, so the next put of its line must not be stored before it has ended.
 func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		g[0].cfg.HA.RefuseWithoutReplicas = true
 		r := start(g...)

@@ -26,7 +26,7 @@ func batchOf(topic string, count int, properties func(i int) []byte) (p groupnod
 func noProperties(int) []byte { return nil }
 
 func TestTheLargestBatchOfRocketMQIsStored(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		n := alone(t)
 		if !testing.Short() {
 			n.change(defaultSizes)
@@ -48,7 +48,7 @@ func TestTheLargestBatchOfRocketMQIsStored(t *testing.T) {
 }
 
 func TestABatchThatIsTooLargeAsAListIsStored(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		const count = 4096
 		p := batchOf(strings.Repeat("t", 127), count, noProperties)
 		host := netip.MustParseAddrPort("[2001:db8:1111:2222:3333:4444:5555:6666]:50000")
@@ -79,7 +79,7 @@ func TestALargeBatchIsStoredOnceInAWindow(t *testing.T) {
 }
 
 func TestABatchOfAProxyDoesNotWait(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		p := batchOf(appendedTopic, 3, func(i int) []byte {
 			return []byte([]string{"DELAY\x0118\x02", "TIMER_DELAY_SEC\x01900\x02", "TRAN_MSG\x01true\x02"}[i])
 		})

@@ -44,7 +44,7 @@ func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
 }
 
 func TestAPromotionKeepsTheOrderOfPipelinedBatches(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		bodies, wait := start(g...).batchesInLine(500)
 		if _, err := g[1].promote(false); err != nil {

@@ -39,7 +39,7 @@ func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
 
 // The new master confirms nothing here, so no put can have waited for the answer to the one before it.
 func TestPutsReachANewMasterWithoutWaitingForEachOther(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		g[1].cfg.FlushDiskType, g[1].cfg.SyncFlushTimeout = syncFlush, 2*testkit.Patience
 		disk := g[1].inMemory()
@@ -64,7 +64,7 @@ func TestPutsReachANewMasterWithoutWaitingForEachOther(t *testing.T) {
 }
 
 func TestAPromotionKeepsTheOrderOfPipelinedPuts(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		bodies, wait := start(g...).pipeline(1000)
 		if _, err := g[1].promote(false); err != nil {

@@ -47,7 +47,7 @@ func (*appenderRig) Tried(tries []*groupnode.Try) {
 }
 
 func TestTheSendsOfAGroupKeepTheirResultsAndDeadlines(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		n := alone(t, func(c *Config) { c.FlushDiskType, c.SyncFlushTimeout = syncFlush, 2*testkit.Patience })
 		disk := n.inMemory()
 		r := start(n)

@@ -69,16 +69,23 @@ type Waits struct {
 	Flush   time.Duration // the same for the flush
 }
 
-// NewStorages is New for storages; r may be nil.
-func NewStorages(addresses []string, dialer *grpcx.Dialer, via *network.Network, r *roster.Roster) (Storages, error) {
+// NewStorages is New for storages; r and wrap may be nil. What wrap returns carries the calls that pass a node's watch.
+func NewStorages(
+	addresses []string, dialer *grpcx.Dialer, via *network.Network, r *roster.Roster,
+	wrap func(addr string, conn grpc.ClientConnInterface) grpc.ClientConnInterface,
+) (Storages, error) {
 	var s Storages
 	var err error
 	s.Set, err = New(addresses, dialer, Kind[*Node, *storagev1.StatusResponse]{
 		Example: "storage, such as 127.0.0.1:10911", Timeout: surveyTimeout,
 		Report: storageReport, Roster: r, Storages: true, Network: via,
 		New: func(addr string, conn *grpc.ClientConn) *Node {
+			var carrier grpc.ClientConnInterface = conn
+			if wrap != nil {
+				carrier = wrap(addr, conn)
+			}
 			w := &watch{
-				conn: s.Gate(addr, conn), calls: map[context.Context]context.CancelCauseFunc{},
+				conn: s.Gate(addr, carrier), calls: map[context.Context]context.CancelCauseFunc{},
 				check: func(broken bool) (bool, time.Duration) { return s.leftBehind(addr, broken) },
 			}
 			return &Node{

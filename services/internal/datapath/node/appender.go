@@ -121,7 +121,7 @@ func (a *Appender) linkToMaster(shard int) (*storageLink, error) {
 		if key.inProcessStorage != nil {
 			return l.runInProcess(ctx, key.inProcessStorage)
 		}
-		return l.runOverGRPC(ctx, a.storageClient)
+		return l.runOverStream(ctx, a.storageClient)
 	})
 	a.links[key] = l
 	return l, nil

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -34,6 +35,11 @@ type storageLink struct {
 	linkKey
 	cancel context.CancelCauseFunc // It fails all tries of the link with the cause.
 	wake   syncx.Wakeup
+	// carrying is held from taking a group until that is passed on, so that groups keep their order.
+	carrying sync.Mutex
+	// carryAtOnce is forEachSendGroup for one group and a caller that must not wait. It reports whether it could pass
+	// a group on just then. It is nil while the link has no such way.
+	carryAtOnce atomic.Pointer[func() bool]
 
 	mu            sync.Mutex
 	lastTryNumber uint64 // It is the number of the last try.
@@ -54,12 +60,26 @@ func openLink(key linkKey, run func(context.Context, *storageLink) error) *stora
 	return l
 }
 
-// enqueue queues the tries that need not wait for an earlier put of their sender, and returns the others.
+// enqueue queues the tries that need not wait for an earlier put of their sender, and returns the others. The caller
+// itself passes on a try that has the link to itself, because waking the link's goroutine would cost more.
 func (l *storageLink) enqueue(tries []*Try) (others []*Try) {
+	others, alone := l.addToQueue(tries)
+	if carry := l.carryAtOnce.Load(); alone && carry != nil && l.carrying.TryLock() {
+		carried := (*carry)()
+		if l.carrying.Unlock(); carried {
+			return others
+		}
+	}
+	l.wake.Send()
+	return others
+}
+
+// addToQueue also reports whether the link now has just one try.
+func (l *storageLink) addToQueue(tries []*Try) (others []*Try, alone bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closeErr != nil {
-		return tries
+		return tries, false
 	}
 	for _, t := range tries {
 		after, joined := t.orderTicket.Join(l.addr, l, l.lastTryNumber+1)
@@ -72,8 +92,7 @@ func (l *storageLink) enqueue(tries []*Try) (others []*Try) {
 		l.queuedTries = append(l.queuedTries, t)
 		l.scheduleExpiry(t.send.Deadline)
 	}
-	l.wake.Send()
-	return others
+	return others, len(l.queuedTries) == 1 && len(l.sentTries) == 0
 }
 
 // forEachSendGroup passes on the queued tries, with their estimated bytes, until the link is closed or carry fails.
@@ -91,10 +110,12 @@ func (l *storageLink) forEachSendGroup(carry func(group []*sendgroup.Send, size 
 			runtime.Gosched()
 		}
 		var size int
-		if group, size = l.takeSendGroup(group[:0]); len(group) == 0 {
-			continue
+		var err error
+		l.carrying.Lock()
+		if group, size = l.takeSendGroup(group[:0]); len(group) > 0 {
+			err = carry(group, size)
 		}
-		if err := carry(group, size); err != nil {
+		if l.carrying.Unlock(); err != nil {
 			return err
 		}
 		clear(group)

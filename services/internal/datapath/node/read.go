@@ -4,16 +4,16 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 )
 
 // ConsumeClient reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
-// then: as a Go call if that node runs in this process, else over gRPC. All methods may be called concurrently.
+// then: as a Go call if that node runs in this process, else by lane or gRPC. All methods may be called concurrently.
 type ConsumeClient interface {
 	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
 	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
@@ -73,14 +73,19 @@ type Padding struct {
 	Front int
 	// PerRecord lets record.AppendPatched add so many bytes of properties to each record where it lies.
 	PerRecord int
+	// Fits is nil except in a read ahead, in which each later pull gets a buffer of its own. It reports whether one pull
+	// takes so many records with so many bytes.
+	Fits func(count, bytes int) bool
 }
 
 // ReadResult is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
 type ReadResult struct {
 	*storagev1.GetResponse
 	// Buffer has all records, with their padding. The caller may return it to gRPC's pool. It is nil if the records lie
-	// elsewhere, as after a single read over gRPC.
+	// elsewhere, as after a read over gRPC.
 	Buffer *[]byte
+	// In a read ahead, Buffer has only the records of the first pull, and laterBuffers have the others.
+	laterBuffers []*[]byte
 }
 
 // RecordBytes returns the bytes of all records.
@@ -91,10 +96,21 @@ func (r *ReadResult) RecordBytes() (size int) {
 	return size
 }
 
-// Allocate gives r a pooled buffer, and returns the part of it that takes size bytes of records.
+// Allocate gives r its next pooled buffer, and returns the part of it that takes size bytes of records.
 func (r *ReadResult) Allocate(room Padding, size int) []byte {
-	r.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
-	return (*r.Buffer)[room.Front:]
+	buffer := mem.DefaultBufferPool().Get(room.Front + size)
+	if r.Buffer == nil {
+		r.Buffer = buffer
+	} else {
+		r.laterBuffers = append(r.laterBuffers, buffer)
+	}
+	return (*buffer)[room.Front:]
+}
+
+// beginsBuffer reports whether the first of some records lies at the beginning of a buffer, which may be nil.
+func beginsBuffer(records [][]byte, buffer *[]byte, room Padding) bool {
+	return buffer != nil && len(*buffer) > room.Front && len(records) > 0 && len(records[0]) > 0 &&
+		&records[0][0] == &(*buffer)[room.Front]
 }
 
 // ReadAtOnce implements ConsumeClient.
@@ -103,8 +119,8 @@ func (c consumeClient) ReadAtOnce(
 ) (ReadResult, bool) {
 	req.Raw = true
 	got, ok := c.readAhead.readBuffered(by, req, room)
-	if ok {
-		return got, true
+	if ok || c.readAhead.expects(by, req) { // Read reads ahead for a pull that is expected.
+		return got, ok
 	}
 	resp := c.PullAtOnce(by, req, func(addr string) *storagev1.GetResponse {
 		if storage := storageAt(c.network, addr); storage != nil {
@@ -112,6 +128,9 @@ func (c consumeClient) ReadAtOnce(
 		}
 		return got.GetResponse
 	})
+	if resp != nil && len(req.GetFurtherGroups()) == 0 {
+		c.readAhead.keepForNextPull(pullSeries{}, by, req, got)
+	}
 	return got, resp != nil
 }
 
@@ -120,10 +139,9 @@ func (c consumeClient) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
 	req.Raw = true
-	return c.readAhead.read(ctx, by, req, room,
-		func(req *storagev1.GetRequest, opts ...grpc.CallOption) (ReadResult, error) {
-			return c.fetch(ctx, by, req, room, opts...)
-		})
+	return c.readAhead.read(ctx, by, req, room, func(req *storagev1.GetRequest, room Padding) (ReadResult, error) {
+		return c.fetch(ctx, by, req, room)
+	})
 }
 
 // ReadUnbuffered implements ConsumeClient.
@@ -136,22 +154,29 @@ func (c consumeClient) ReadUnbuffered(
 
 // fetch reads at the storage that serves just now.
 func (c consumeClient) fetch(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, opts ...grpc.CallOption,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
-	var buffer *[]byte
+	var got ReadResult
+	onLane := &lane.Placement{
+		Added: room.PerRecord, Fits: room.Fits, Buffer: func(size int) []byte { return got.Allocate(room, size) },
+	}
 	resp, err := c.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {
+		got = ReadResult{} // An earlier try may have left buffers.
 		storage := storageAt(c.network, addr)
 		if storage == nil {
 			return nil
 		}
-		return func(ctx context.Context) (*storagev1.GetResponse, error) {
-			got, err := storage.Read(ctx, req, room)
-			buffer = got.Buffer
+		return func(ctx context.Context) (_ *storagev1.GetResponse, err error) {
+			got, err = storage.Read(ctx, req, room)
 			return got.GetResponse, err
 		}
-	}, opts...)
+	}, onLane)
 	if err != nil {
 		return ReadResult{}, err
 	}
-	return ReadResult{resp, buffer}, nil
+	if !beginsBuffer(resp.GetRecords(), got.Buffer, room) {
+		return ReadResult{GetResponse: resp}, nil
+	}
+	got.GetResponse = resp
+	return got, nil
 }

@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -14,13 +14,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// A call to another process costs more than the 32 messages of a usual pull. So for a consumer that works through a
-// backlog, one call fetches the messages of many pulls.
+// A read costs about as much as the 32 messages of a usual pull, and a read in another process costs more. So for a
+// consumer that works through a backlog, one read fetches the messages of many pulls.
 
 const (
-	// defaultPullSize is the number of messages for which classic clients ask by default.
-	defaultPullSize = 32
-	// smallReadMessages and smallReadBytes bound a small read. Its reply takes one slot: a pooled buffer of 256 KiB.
+	// smallReadMessages and smallReadBytes bound a small read. Its reply takes one slot, which stands for 256 KiB.
 	smallReadMessages = 512
 	smallReadBytes    = 248 << 10
 	// largeReadMessages and largeReadBytes bound a read that takes largeReadSlots. A storage allows no more messages.
@@ -57,7 +55,8 @@ func nextPullKeyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset in
 type pullSeries struct {
 	key             nextPullKey
 	bufferedRecords *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
-	codec           *zeroCopyCodec         // It owns the memory of the buffered records.
+	buffers         []*[]byte              // Each has the buffered records of one pull. They are nil after gRPC.
+	room            Padding                // It is the padding in those buffers.
 	expires         time.Time
 	pulledAt        time.Time // It is when the last pull was answered.
 	bufferSlots     int       // It counts the slots that the buffered records take.
@@ -75,8 +74,8 @@ type readAhead struct {
 	sweepTimer      *time.Timer                 // It is nil while there are no series.
 }
 
-// fetchFunc reads at the storage, with options for its gRPC call.
-type fetchFunc func(*storagev1.GetRequest, ...grpc.CallOption) (ReadResult, error)
+// fetchFunc reads at the storage.
+type fetchFunc func(*storagev1.GetRequest, Padding) (ReadResult, error)
 
 // read answers a request as the storage would have answered it at most readAheadTTL ago.
 func (a *readAhead) read(
@@ -88,12 +87,7 @@ func (a *readAhead) read(
 	}
 	// A read ahead may have failed at a damaged record that lies beyond this request.
 	if r.bufferSlots == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
-		var inProcess bool
-		if got, inProcess, err = readWithoutReadAhead(req, room, from); inProcess { // Reading ahead would save no call.
-			a.returnSeries(nil, r.bufferSlots)
-			return got, err
-		}
-		if got.RecordBytes() > smallReadBytes/2 {
+		if got, err = from(req, room); got.RecordBytes() > smallReadBytes/2 {
 			r.largeReadsUntil = began.Add(largeReadTimePerSlot)
 		}
 	}
@@ -105,21 +99,11 @@ func (a *readAhead) read(
 	return got, nil
 }
 
-// readWithoutReadAhead reads only what a request asks for. Many records pass only pooled buffers, as in a read ahead.
-func readWithoutReadAhead(
-	req *storagev1.GetRequest, room Padding, from fetchFunc,
-) (got ReadResult, inProcess bool, err error) {
-	if req.GetMaxMessages() <= defaultPullSize {
-		got, err = from(req)
-		return got, got.Buffer != nil, err
-	}
-	wire := newZeroCopyCodec()
-	defer wire.free()
-	got, err = from(req, grpc.ForceCodecV2(wire))
-	if err != nil || got.Buffer != nil || len(got.GetRecords()) == 0 {
-		return got, got.Buffer != nil, err
-	}
-	return copyToOneBuffer(got.GetResponse, room), false, nil
+// expects reports whether a pull continues a series.
+func (a *readAhead) expects(by *coordinator.Serving, req *storagev1.GetRequest) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(req.GetFurtherGroups()) == 0 && a.series[nextPullKeyOf(by, req, req.GetQueueOffset())] != nil
 }
 
 // readBuffered answers a request only from records that were read ahead. The storage has counted those for one consumer
@@ -164,22 +148,34 @@ func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from f
 		if r.bufferSlots == largeReadSlots {
 			wide.MaxMessages, wide.MaxBytes = largeReadMessages, largeReadBytes
 		}
-		r.codec, r.largeReadsUntil = newZeroCopyCodec(),
-			time.Now().Add(time.Duration(r.bufferSlots)*largeReadTimePerSlot)
-		got, err := from(wide, grpc.ForceCodecV2(r.codec))
+		r.room, r.largeReadsUntil = room, time.Now().Add(time.Duration(r.bufferSlots)*largeReadTimePerSlot)
+		got, err := from(wide, Padding{room.Front, room.PerRecord, limitsOf(req).fits})
 		if err != nil {
 			return ReadResult{}, err
 		}
 		r.bufferedRecords, r.expires = got.GetResponse, time.Now().Add(readAheadTTL)
+		r.buffers = slices.Insert(got.laterBuffers, 0, got.Buffer)
 	}
 	first, rest, err := splitRecords(r.bufferedRecords, req)
-	if r.bufferedRecords = rest; rest == nil {
-		defer r.codec.free()
+	r.bufferedRecords = rest
+	return ReadResult{GetResponse: first, Buffer: r.takeBuffer(first.GetRecords(), room)}, err
+}
+
+// takeBuffer returns the buffer that has just these records. It returns nil if the pull has other limits than the pull
+// that has read ahead. The buffers are then left to the collector, because several pulls share them.
+func (r *pullSeries) takeBuffer(records [][]byte, room Padding) *[]byte {
+	all := r.buffers
+	r.buffers = nil
+	if len(all) == 0 || room.Front != r.room.Front || room.PerRecord != r.room.PerRecord ||
+		!beginsBuffer(records, all[0], room) {
+		return nil
 	}
-	if err != nil || len(first.GetRecords()) == 0 {
-		return ReadResult{GetResponse: first}, err
+	if rest := r.bufferedRecords.GetRecords(); rest == nil && len(all) == 1 ||
+		len(all) > 1 && beginsBuffer(rest, all[1], room) {
+		r.buffers = all[1:]
+		return all[0]
 	}
-	return copyToOneBuffer(first, room), nil
+	return nil
 }
 
 // takeSeries removes the series that a pull continues. It has slots if it has buffered records, or may read ahead.
@@ -261,12 +257,20 @@ func isWorthReadingAhead(req *storagev1.GetRequest, got ReadResult) bool {
 	return count > 0 && left > int64(count) && got.RecordBytes() <= min(largeReadBytes/2, int(req.GetMaxBytes()))
 }
 
+// pullLimits are the most messages and bytes that a pull takes.
+type pullLimits struct{ messages, bytes int }
+
+func limitsOf(req *storagev1.GetRequest) pullLimits {
+	return pullLimits{int(req.GetMaxMessages()), int(req.GetMaxBytes())}
+}
+
+func (l pullLimits) fits(count, bytes int) bool { return count <= l.messages && bytes <= l.bytes }
+
 // splitRecords divides an answer into the part that a request has room for, and the remaining records or nil.
 func splitRecords(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
 	records, count, size := all.GetRecords(), 0, 0
 	for _, raw := range records {
-		size += len(raw)
-		if count > 0 && (count == int(req.GetMaxMessages()) || size > int(req.GetMaxBytes())) {
+		if size += len(raw); count > 0 && !limitsOf(req).fits(count+1, size) {
 			break
 		}
 		count++

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -43,7 +42,7 @@ func newBacklog(count int, bodySize func() int) *backlog {
 func small() int { return 10 }
 
 // get answers by the storage's rules.
-func (b *backlog) get(req *storagev1.GetRequest, _ ...grpc.CallOption) (ReadResult, error) {
+func (b *backlog) get(req *storagev1.GetRequest, _ Padding) (ReadResult, error) {
 	b.calls++
 	resp := &storagev1.GetResponse{NextQueueOffset: req.GetQueueOffset(), MaxQueueOffset: int64(len(b.records))}
 	for size := 0; resp.GetNextQueueOffset() < resp.GetMaxQueueOffset(); resp.NextQueueOffset++ {
@@ -98,10 +97,10 @@ func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b, by, req := newBacklog(3000, kibibyte), new(coordinator.Serving), pullAt(0)
 			var asked []int32
-			get := func(req *storagev1.GetRequest, _ ...grpc.CallOption) (ReadResult, error) {
+			get := func(req *storagev1.GetRequest, _ Padding) (ReadResult, error) {
 				asked = append(asked, req.GetMaxMessages())
 				<-time.After(tc.call)
-				return b.get(req)
+				return b.get(req, Padding{})
 			}
 			for req.MaxMessages = tc.pull; len(asked) < len(tc.want); <-time.After(tc.pause) {
 				got, err := b.read(t.Context(), by, req, Padding{}, get)
@@ -152,7 +151,7 @@ func TestEachAnswerIsTheStoragesOwn(t *testing.T) {
 				if seed%2 == 1 {
 					req.MaxMessages, req.MaxBytes = 8*req.GetMaxMessages(), 8*req.GetMaxBytes()
 				}
-				want, _ := b.get(req)
+				want, _ := b.get(req, Padding{})
 				got, err := b.read(t.Context(), by, req, Padding{}, b.get)
 				if err != nil || !proto.Equal(got.GetResponse, want.GetResponse) && !endsARead(got, want) {
 					t.Fatalf("seed %d, offset %d: %d records up to %d, want %d up to %d: %v", seed, offset,

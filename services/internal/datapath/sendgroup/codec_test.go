@@ -85,17 +85,9 @@ func TestOutcomesKeepAllFields(t *testing.T) {
 	}
 }
 
-func TestAFrameIsARequestOfProtobuf(t *testing.T) {
-	data, err := Codec().Marshal(NewFrame(exampleGroup(), 0))
-	var request storagev1.SendGroupsRequest
-	var received Frame
-	if err = errors.Join(err, Codec().Unmarshal(data, &request), received.UnmarshalBuffers(data)); err != nil {
-		t.Fatal(err)
-	}
-	group, err := received.EncodedGroup()
-	if messages, first := PeekCountAndFirstSend(group); err != nil || messages != 3 || first != 2 ||
-		!reflect.DeepEqual(group, request.GetGroup()) {
-		t.Errorf("%x and %x, %v", group, request.GetGroup(), err)
+func TestAGroupShowsItsCountBeforeItIsDecoded(t *testing.T) {
+	if messages, first := PeekCountAndFirstSend(AppendGroup(nil, exampleGroup(), someTime)); messages != 3 || first != 2 {
+		t.Errorf("%d messages, and the first send is %d", messages, first)
 	}
 }
 

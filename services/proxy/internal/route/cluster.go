@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
@@ -126,7 +127,7 @@ func (b *Broker) RecordReceiveFailure() { b.receiveFailedAt.Store(new(time.Now()
 type Cluster struct {
 	opts                Options
 	brokers             []*Broker
-	ProxyDialer         *grpcx.Dialer // It connects to other proxies.
+	ProxyDialer         *grpcx.Dialer // It connects to other proxies, and makes the lanes to storages.
 	configSyncConns     *grpcx.Conns  // These lead to the config sync nodes.
 	everReachedMaster   atomic.Bool
 	roundRobinCounters  [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
@@ -186,11 +187,14 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 		}
 	}
 	r := roster.New(expected)
+	lanes := &lane.Dialer{
+		Dial: c.ProxyDialer.DialOther, MaxMessage: cmp.Or(c.opts.MaxMessageBytes, grpcx.DefaultMaxMessage), Log: c.opts.Log,
+	}
 	o := coordinator.Options{
 		Storage: client.Options{
 			Addresses: a.Storages, TLS: c.opts.TLS, MaxMessage: c.opts.MaxMessageBytes, TracerProvider: c.opts.Tracer,
 			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network,
-			InProcess: node.TransactionStorageFinder(c.opts.Network),
+			InProcess: node.TransactionStorageFinder(c.opts.Network), WrapConnection: lanes.Wrap,
 		},
 		Config: config.Options{
 			Addresses: a.ConfigSyncs, TLS: c.opts.TLS, TryTimeout: time.Second, TracerProvider: c.opts.Tracer,

@@ -52,7 +52,7 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 		defer releaseList(list)
 		into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
 			return got.Allocate(room, size)
-		}}
+		}, Fits: room.Fits}
 		got.GetResponse, err = s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, into)
 		return got, err
 	})

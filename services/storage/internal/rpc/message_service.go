@@ -139,11 +139,6 @@ func (s *MessageServer) Get(ctx context.Context, req *storagev1.GetRequest) (*st
 	if err != nil {
 		return nil, err
 	}
-	if req.GetMaxMessages() > usualRead && req.GetRaw() {
-		return readWide(ctx, func(into store.Layout) (*storagev1.GetResponse, error) {
-			return s.getOne(ctx, who, anyOf, req, room, into)
-		})
-	}
 	return s.getOne(ctx, who, anyOf, req, room, replyLayout(ctx))
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
@@ -26,6 +27,8 @@ const closingTime = 2 * time.Second
 
 // SendOptions are the settings of Sends.
 type SendOptions struct {
+	// Lanes grants the lanes of the streams.
+	Lanes *lane.Server
 	// MaxRequest is the size of the largest request that the server takes, bytes.
 	MaxRequest int
 	// AutoFailover says that slaves that have just left may be electing another master. A send that is in the log
@@ -81,14 +84,17 @@ func (s *Sends) newSession(ctx context.Context, answer func([]sendgroup.Outcome)
 func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stream.Context()))
 	defer cancel()
+	call, err := s.o.Lanes.OfferSends(ctx, stream, s.o.MaxRequest)
+	if err != nil {
+		return err
+	}
 	writer := semaphore.NewWeighted(1)
 	respond := func(resp *storagev1.SendGroupsResponse) {
 		if writer.Acquire(ctx, 1) == nil {
-			_ = stream.Send(resp) // After a failure the next read fails too.
+			call.Respond(resp)
 			writer.Release(1)
 		}
 	}
-	respond(&storagev1.SendGroupsResponse{MaxGroupBytes: int64(s.o.MaxRequest)})
 	defer context.AfterFunc(stream.Context(), func() {
 		time.AfterFunc(closingTime, cancel)
 		respond(&storagev1.SendGroupsResponse{Closing: true})
@@ -97,14 +103,13 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 		respond(&storagev1.SendGroupsResponse{Outcomes: sendgroup.EncodeOutcomes(outcomes)})
 	})
 	var decoder sendgroup.Decoder
-	var frame sendgroup.Frame
 	for {
-		err := stream.RecvMsg(&frame)
+		group, err := call.Receive()
 		if errors.Is(err, io.EOF) { // When all room is free, each send is answered.
 			return cmp.Or(session.room.Acquire(ctx, sessionRoom), writer.Acquire(ctx, 1))
 		}
 		if err == nil {
-			err = cmp.Or(session.appendFrame(&frame, &decoder), ctx.Err())
+			err = cmp.Or(session.appendEncoded(group, &decoder), ctx.Err())
 		}
 		if err != nil {
 			return err
@@ -112,17 +117,12 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 	}
 }
 
-// appendFrame checks the form of a request, appends its group, and releases it.
-func (s *sendSession) appendFrame(frame *sendgroup.Frame, decoder *sendgroup.Decoder) error {
-	defer frame.Release()
+// appendEncoded checks the form of a group, and appends it.
+func (s *sendSession) appendEncoded(encoded []byte, decoder *sendgroup.Decoder) error {
 	defer decoder.Release()
-	encoded, err := frame.EncodedGroup()
-	if err != nil {
-		return err
-	}
 	if count, number := sendgroup.PeekCountAndFirstSend(encoded); count > sendgroup.MaxMessages {
 		if count > s.service.MaxBatch { // It is not decoded, as that would take the memory that the limit saves.
-			err = errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
+			err := errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
 			s.answer([]sendgroup.Outcome{{SendNumber: number, Err: err}})
 			return nil
 		}

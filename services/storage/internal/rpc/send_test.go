@@ -10,12 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/proto"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -74,7 +72,8 @@ func withGroupCall(t *testing.T, test func(*testing.T, *groupCall)) {
 			responses: make(chan *storagev1.SendGroupsResponse, 16), ended: make(chan error, 1),
 		}
 		c.ctx, c.stop = context.WithCancel(t.Context())
-		sends := rpc.NewSends(rpc.NewMessageServer(c.store, nil, 1<<20), new(grpcx.Server), rpc.SendOptions{})
+		sends := rpc.NewSends(rpc.NewMessageServer(c.store, nil, 1<<20), new(grpcx.Server),
+			rpc.SendOptions{Lanes: lane.NewServer(nil)})
 		go func() { c.ended <- sends.SendGroups(c) }()
 		defer synctest.Wait()
 		defer close(c.requests)
@@ -90,14 +89,12 @@ func (c *groupCall) Send(resp *storagev1.SendGroupsResponse) error {
 	return nil
 }
 
-func (c *groupCall) RecvMsg(into any) error {
+func (c *groupCall) Recv() (*storagev1.SendGroupsRequest, error) {
 	group := <-c.requests
 	if group == nil {
-		return io.EOF
+		return nil, io.EOF
 	}
-	data, err := proto.Marshal(&storagev1.SendGroupsRequest{Group: group})
-	frame, _ := into.(*sendgroup.Frame)
-	return errors.Join(err, frame.UnmarshalBuffers(mem.BufferSlice{mem.SliceBuffer(data)}))
+	return &storagev1.SendGroupsRequest{Group: group}, nil
 }
 
 // outcomes returns the new outcomes by the numbers of their sends, once the storage has nothing more to do.

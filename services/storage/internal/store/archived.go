@@ -132,7 +132,7 @@ func takeArchived(g *Get, r *GetResult, records [][]byte) error {
 		if err := record.Decode(rec.Bytes, &rec.View); err != nil {
 			return err
 		}
-		rec.Offset, free = rec.View.PhysicalOffset, free[g.taken(rec):]
+		rec.Offset, free = rec.View.PhysicalOffset, free[g.Room(rec):]
 	}
 	return nil
 }

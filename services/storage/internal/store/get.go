@@ -48,14 +48,15 @@ type Get struct {
 	Layout
 }
 
-// Layout says where the records of a Get are put. They share one buffer.
+// Layout says where the records of a Get are put.
 type Layout struct {
 	// Buffer returns a buffer of so many bytes; nil: it is allocated.
 	Buffer func(size int) []byte
 	// Added leaves room after each record, so that record.AppendPatched can add so many bytes to it where it lies.
 	Added int
-	// Gap, in place of Added, leaves exactly so many bytes after each record.
-	Gap int
+	// Fits reports whether a buffer may take so many records with so many bytes. A buffer takes at least one record.
+	// The records share one buffer if it is nil, or if they come from the archive.
+	Fits func(count, bytes int) bool
 	// Records is memory for GetResult.Records, which would be most of what a read allocates; may be nil. The read
 	// extends it to all entries that it may have written.
 	Records *[]Record
@@ -185,7 +186,7 @@ type selectedUnit struct {
 
 // collect fills r.Records and moves r.Next. After an error, r.Next is the first message that was not read.
 func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResult) error {
-	picks, size, err := s.selectUnits(ctx, q, g, r, make([]selectedUnit, 0, 64))
+	picks, _, err := s.selectUnits(ctx, q, g, r, make([]selectedUnit, 0, 64))
 	if err != nil || len(picks) == 0 {
 		return err
 	}
@@ -197,21 +198,26 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 		return err
 	}
 	defer turn.End()
-	if err := s.copyRecords(q, g, r, picks, size); err != nil {
+	if err := s.copyRecords(q, g, r, picks); err != nil {
 		return err
 	}
 	return ctx.Err()
 }
 
-// copyRecords fills r.Records with the picked records, which have size bytes together.
-func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []selectedUnit, size int) error {
+// copyRecords fills r.Records with the picked records.
+func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []selectedUnit) error {
 	fill := s.fill
 	if g.NonBlocking {
 		fill = s.fillFromCache
 	}
-	free := g.buffer(size, len(picks))
+	var free []byte
 	r.Records = g.list(len(picks))
-	for _, p := range picks {
+	for i, bufferEnd := 0, 0; i < len(picks); i++ {
+		if i == bufferEnd {
+			count, size := g.nextBuffer(picks[i:])
+			free, bufferEnd = g.buffer(size, count), i+count
+		}
+		p := picks[i]
 		r.Records = append(r.Records, Record{Offset: p.LogOffset, Bytes: free[:p.Size:p.Size]})
 		rec := &r.Records[len(r.Records)-1]
 		err := fill(rec)
@@ -226,7 +232,7 @@ func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []select
 			r.Records = r.Records[:len(r.Records)-1]
 			continue
 		}
-		free = free[g.taken(rec):]
+		free = free[g.Room(rec):]
 		if record.IsLight(g.Topic) { // consumers go on, and commit, by the place that a message states
 			rec.View.Topic, rec.View.QueueID, rec.View.QueueOffset = []byte(g.Topic), g.QueueID, p.queueOffset
 		}
@@ -301,9 +307,20 @@ func (g *Get) readUnits(q *queue.Queue, from int64, units []queue.Unit) (int, er
 	return n, nil
 }
 
+// nextBuffer returns how many of the first records share a buffer, and their bytes.
+func (l Layout) nextBuffer(picks []selectedUnit) (count, size int) {
+	for _, p := range picks {
+		if count > 0 && l.Fits != nil && !l.Fits(count+1, size+int(p.Size)) {
+			break
+		}
+		count, size = count+1, size+int(p.Size)
+	}
+	return count, size
+}
+
 // buffer returns room for n records that have size bytes together.
 func (l Layout) buffer(size, n int) []byte {
-	size += n * max(l.Gap, l.Added+1) // the last property may lack its separator
+	size += n * (l.Added + 1) // the last property may lack its separator
 	if l.Buffer == nil {
 		return make([]byte, size)
 	}
@@ -319,11 +336,8 @@ func (l Layout) list(n int) []Record {
 	return (*l.Records)[:0]
 }
 
-// taken returns how much of the buffer a record takes.
-func (l Layout) taken(r *Record) int {
-	if l.Gap > 0 {
-		return len(r.Bytes) + l.Gap
-	}
+// Room returns how much of its buffer a record takes.
+func (l Layout) Room(r *Record) int {
 	return max(len(r.Bytes), record.PatchedSize(&r.View, l.Added))
 }
 

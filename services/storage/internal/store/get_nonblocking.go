@@ -32,7 +32,7 @@ func (s *Store) getNonBlocking(ctx context.Context, q *queue.Queue, g *Get, read
 	if err != nil || size > maxBytesAtOnce {
 		return GetResult{}, ErrWouldBlock
 	}
-	if len(picks) > 0 && (!s.areCached(picks, readable) || s.copyRecords(q, g, &r, picks, size) != nil) {
+	if len(picks) > 0 && (!s.areCached(picks, readable) || s.copyRecords(q, g, &r, picks) != nil) {
 		return GetResult{}, ErrWouldBlock
 	}
 	r.Status = NoMatchedMessage

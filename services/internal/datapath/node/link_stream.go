@@ -5,13 +5,16 @@ import (
 	"errors"
 	"io"
 	"math"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
@@ -24,12 +27,16 @@ var (
 		"the send is larger than the storage takes").WithRemedy("send less at a time, or raise the storage's maxMessageSize")
 )
 
-// runOverGRPC carries the groups on a stream, and returns why that has ended.
-func (l *storageLink) runOverGRPC(ctx context.Context, storages client.Carrier) error {
-	stream, maxSize, err := openSendGroupsStream(ctx, storages, l.addr)
+// requestOverhead is what a request takes beside its group, in bytes.
+const requestOverhead = 6
+
+// runOverStream carries the groups on a call of SendGroups, which may move to a lane. It returns why that has ended.
+func (l *storageLink) runOverStream(ctx context.Context, storages client.Carrier) error {
+	shortcut := new(lane.Shortcut)
+	stream, maxSize, err := openSendGroupsStream(ctx, storages, l.addr, shortcut)
 	switch class := errdefs.ClassOf(err); {
 	case err == nil:
-		go l.sendGroups(stream, maxSize)
+		go l.sendGroups(stream, shortcut, maxSize)
 		err = l.receiveOutcomes(stream)
 	// The storage is older, or does not take this proxy for a node. Its put methods then decide on each send.
 	case class == errdefs.Unimplemented, class == errdefs.PermissionDenied, class == errdefs.Unauthenticated:
@@ -42,13 +49,15 @@ func (l *storageLink) runOverGRPC(ctx context.Context, storages client.Carrier) 
 }
 
 // openSendGroupsStream returns when the storage has said how large a request may be.
-func openSendGroupsStream(ctx context.Context, storages client.Carrier, addr string) (sendGroupsStream, int, error) {
+func openSendGroupsStream(
+	ctx context.Context, storages client.Carrier, addr string, shortcut *lane.Shortcut,
+) (sendGroupsStream, int, error) {
 	conn, err := storages.Connection(addr)
 	if err != nil {
 		return nil, 0, err
 	}
 	// The size of an answer follows from the sends, and the storage bounds those.
-	stream, err := storagev1.NewSendServiceClient(conn).SendGroups(ctx, grpc.ForceCodecV2(sendgroup.Codec()),
+	stream, err := storagev1.NewSendServiceClient(conn).SendGroups(ctx, shortcut,
 		grpc.MaxCallSendMsgSize(math.MaxInt32), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
 		return nil, 0, err
@@ -58,19 +67,40 @@ func openSendGroupsStream(ctx context.Context, storages client.Carrier, addr str
 }
 
 // sendGroups writes to the stream until the link is closed. The reader of the stream learns of any failure.
-func (l *storageLink) sendGroups(stream sendGroupsStream, maxSize int) {
-	_ = l.forEachSendGroup(func(group []*sendgroup.Send, size int) error {
-		frame := sendgroup.NewFrame(group, size)
-		if frame.Size() <= maxSize {
-			return stream.SendMsg(frame)
+func (l *storageLink) sendGroups(stream sendGroupsStream, shortcut *lane.Shortcut, maxSize int) {
+	var buffer *[]byte // The link's lock carrying guards it.
+	encode := func(group []*sendgroup.Send, size int) []byte {
+		buffer = mem.DefaultBufferPool().Get(size)
+		*buffer = sendgroup.AppendGroup((*buffer)[:0], group, time.Now())
+		return l.refuseIfTooLarge(group, *buffer, maxSize)
+	}
+	takeAndEncode := func() []byte { return encode(l.takeSendGroup(nil)) }
+	l.carryAtOnce.Store(new(func() bool {
+		if !shortcut.TrySend(takeAndEncode) {
+			return false
 		}
-		frame.Release() // It would end the stream for all sends.
-		for _, s := range group {
-			l.deliverOutcomes([]sendgroup.Outcome{{SendNumber: s.Number, Err: errTooLarge.With("max", maxSize)}})
+		mem.DefaultBufferPool().Put(buffer)
+		return true
+	}))
+	_ = l.forEachSendGroup(func(group []*sendgroup.Send, size int) (err error) {
+		if encoded := encode(group, size); encoded != nil {
+			err = stream.Send(&storagev1.SendGroupsRequest{Group: encoded})
 		}
-		return nil
+		mem.DefaultBufferPool().Put(buffer)
+		return err
 	})
 	_ = stream.CloseSend()
+}
+
+// refuseIfTooLarge returns nil for a group that is empty, or that would end the stream for all sends.
+func (l *storageLink) refuseIfTooLarge(group []*sendgroup.Send, encoded []byte, maxSize int) []byte {
+	if len(group) > 0 && len(encoded)+requestOverhead <= maxSize {
+		return encoded
+	}
+	for _, s := range group {
+		l.deliverOutcomes([]sendgroup.Outcome{{SendNumber: s.Number, Err: errTooLarge.With("max", maxSize)}})
+	}
+	return nil
 }
 
 func (l *storageLink) receiveOutcomes(stream sendGroupsStream) error {

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package lane
+
+import "syscall"
+
+// setSilenceTimeout leaves the kernel's own timeout in place.
+func setSilenceTimeout(syscall.RawConn) {}
