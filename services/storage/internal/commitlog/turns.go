@@ -20,6 +20,9 @@ const (
 	longestPause = 5 * time.Millisecond
 	// turnPatience is after what a reader goes on without a turn, as the holders may be waiting for the disk.
 	turnPatience = 250 * time.Millisecond
+	// wholeCost is the work that a cold message causes, as a multiple of the time in its turn. The rest of that work is
+	// done by the kernel's reads, by the sockets and by the proxy.
+	wholeCost = 2
 	// shortestRest is the shortest rest that is worth a timer.
 	shortestRest = 500 * time.Microsecond
 )
@@ -133,10 +136,10 @@ func (l *Log) awaitSends(ctx context.Context) (workUntil time.Time) {
 	return time.Now().Add(time.Since(began) / 4)
 }
 
-// End passes the turn on. The next reader rests for as long as this one has worked.
+// End passes the turn on. The next reader rests for as long as this one's messages keep a processor busy.
 func (t *Turn) End() {
 	if t != nil {
-		t.restUntil = t.restUntil.Add(2 * min(time.Since(t.began), longestPause))
+		t.restUntil = t.restUntil.Add(2 * wholeCost * min(time.Since(t.began), longestPause))
 		t.free <- t
 	}
 }
