@@ -58,3 +58,8 @@ func Restamp(rec []byte, v *View) {
 		putCRCDigits(rec, recordCRC(rec))
 	}
 }
+
+// IsCompressed reports whether a record has SysFlagCompressed, without decoding it.
+func IsCompressed(rec []byte) bool {
+	return len(rec) >= fixedSize && int32(binary.BigEndian.Uint32(rec[posSysFlag:]))&SysFlagCompressed != 0
+}

@@ -101,7 +101,7 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	}
 	if due {
 		b.framesSincePacing = 0
-		if b.readDelay > 0 || c.stagedSends.hasQueuedRefusals { // The pacer is likely to hold the reader again.
+		if b.readDelay > 0 || c.stagedSends.hasQueuedAnswers { // The pacer is likely to hold the reader again.
 			c.startStagedSends()
 		}
 		b.readDelay += c.server.cpuPacer.Pass()

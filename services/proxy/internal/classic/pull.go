@@ -77,14 +77,18 @@ func isPull(code int32) bool { return code == pullMessage || code == litePull }
 
 // startPull carries a pull out on the connection's reader, as far as that needs no wait.
 func (c *conn) startPull(k *RequestType, r *Request, cost int) {
-	c.startStagedSends() // Earlier sends must not wait while the pull copies records.
+	if len(c.stagedSends.firstPutTries) > 0 { // Earlier sends must not wait while the pull copies records.
+		c.startStagedSends()
+	}
 	for i, f := range r.List {
 		if f.Name == "AccessKey" { // A parked pull keeps this field, which must not keep the whole header alive.
 			r.List[i].Value = strings.Clone(f.Value)
 		}
 	}
-	if c.serveRequest(k, r, cost) {
-		c.flushNonBlocking()
+	// The answers to pulls that have arrived together share a write, which also saves the client its reads.
+	c.stagedSends.hasQueuedAnswers = c.serveRequest(k, r, cost) || c.stagedSends.hasQueuedAnswers
+	if c.stagedSends.hasQueuedAnswers && c.hasFullWrite() {
+		c.startStagedSends()
 	}
 }
 

@@ -104,7 +104,7 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 func mayNeedGunzip(resp *storagev1.GetResponse) bool {
 	var v record.View
 	for _, raw := range resp.GetRecords() {
-		if record.Decode(raw, &v) == nil && isGzip(v.Body, v.SysFlag) {
+		if record.IsCompressed(raw) && record.Decode(raw, &v) == nil && isGzip(v.Body, v.SysFlag) {
 			return true
 		}
 	}

@@ -23,8 +23,8 @@ type stagedSends struct {
 	broker        *Broker
 	firstPutTries []*node.Try
 	lastTopic     route.Topic // is the topic of the last send, so that a group looks it up once.
-	// hasQueuedRefusals says that the reader has queued refusals, and must start write.
-	hasQueuedRefusals bool
+	// hasQueuedAnswers says that the reader has queued refusals or the answers to pulls, and must start write.
+	hasQueuedAnswers bool
 }
 
 // beginSend begins the work on a send, and does not wait.
@@ -35,7 +35,7 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 	x := r.send
 	x.Request, x.chargedBytes, r.requestType, r.startedAt = r, cost, k, time.Now()
 	if errors.Is(r.earlyRefusal, grpcx.ErrOverloaded) {
-		c.stagedSends.hasQueuedRefusals = x.refuseOverloaded() || c.stagedSends.hasQueuedRefusals
+		c.stagedSends.hasQueuedAnswers = x.refuseOverloaded() || c.stagedSends.hasQueuedAnswers
 		return
 	}
 	r.takeOrderingTicket()
@@ -106,10 +106,10 @@ func (c *conn) startStagedSends() {
 		g.broker.DataPath.StartFirstTries(c.id, c, g.firstPutTries)
 		g.firstPutTries = slices.Delete(g.firstPutTries, 0, len(g.firstPutTries))
 	}
-	if g.hasQueuedRefusals {
+	if g.hasQueuedAnswers {
 		c.flushNonBlocking()
 	}
-	g.lastTopic, g.hasQueuedRefusals = route.Topic{}, false
+	g.lastTopic, g.hasQueuedAnswers = route.Topic{}, false
 }
 
 // Tried implements node.TryListener.

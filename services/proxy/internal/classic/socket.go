@@ -10,17 +10,20 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/datapath/rawsocket"
 )
 
-// socket writes to a plain TCP connection without waiting. Only the connection's writer calls tryWrite.
+// socket is a plain TCP connection, which the connection's writer can write without waiting.
 type socket struct {
+	*rawsocket.Socket
 	raw syscall.RawConn
-	// rawWriteFunc writes toWrite and sets written. It is made once, as a closure for each write would be allocated.
-	rawWriteFunc func(fd uintptr) bool
-	toWrite      []byte
-	written      int
 }
+
+// maxUnsentInSocket replaces the listener's small limit, which is meant for receives by gRPC. It is in bytes.
+const maxUnsentInSocket = 1 << 20
 
 // socketOf returns nil for a connection whose writes may always block, as with TLS.
 func socketOf(nc net.Conn) *socket {
@@ -28,12 +31,10 @@ func socketOf(nc net.Conn) *socket {
 	if raw == nil {
 		return nil
 	}
-	s := &socket{raw: raw}
-	s.rawWriteFunc = func(fd uintptr) bool {
-		s.written, _ = syscall.Write(int(fd), s.toWrite) // see tryWrite
-		return true
-	}
-	return s
+	_ = raw.Control(func(fd uintptr) { // If the system refuses, answers only take more writes.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentInSocket)
+	})
+	return &socket{rawsocket.New(raw), raw}
 }
 
 // setTCPResetOnClose chooses whether the kernel resets the connection when its socket is closed, which the death of the
@@ -51,14 +52,6 @@ func setTCPResetOnClose(nc net.Conn, on bool) {
 			_ = syscall.SetsockoptLinger(int(fd), syscall.SOL_SOCKET, syscall.SO_LINGER, &linger)
 		})
 	}
-}
-
-// tryWrite returns how many bytes the socket has taken at once.
-func (s *socket) tryWrite(out []byte) int {
-	s.toWrite, s.written = out, 0
-	_ = s.raw.Write(s.rawWriteFunc) // the ordinary write of the remaining bytes meets a lasting error again
-	s.toWrite = nil
-	return max(s.written, 0)
 }
 
 // discardInput is a read whose bytes the kernel drops without copying them into room.
@@ -93,6 +86,20 @@ type socketReader struct {
 	lastReadFilledBuffer bool        // The last read has got all that it asked for.
 	readAheadBuffer      *[]byte     // holds readAhead; it is nil if that is empty.
 	readAhead            []byte
+	shortReads           int // It counts the first reads that have left room in their buffers.
+}
+
+// readConnection reads the socket itself when no layer above it holds bytes any more. The first short read has emptied
+// the layer that has looked at the first byte, and the second one the parser of the PROXY protocol.
+func (s *socketReader) readConnection(p []byte) (int, error) {
+	if s.shortReads >= 2 && s.conn.socket != nil {
+		return s.conn.socket.Read(p)
+	}
+	n, err := s.conn.netConn.Read(p)
+	if n < len(p) {
+		s.shortReads++
+	}
+	return n, err
 }
 
 // Read implements io.Reader.
@@ -101,12 +108,12 @@ func (s *socketReader) Read(p []byte) (n int, err error) {
 		s.prepareToBlock()
 		// An idle connection must not hold a read-ahead buffer, so only the rest of a frame is awaited with one.
 		if !s.inFrame || !s.lastReadFilledBuffer || len(p) > readBuffer || !s.conn.chargeSpareMemory(readAheadSize) {
-			n, err = s.conn.netConn.Read(p)
+			n, err = s.readConnection(p)
 			s.lastReadFilledBuffer = n == len(p)
 			return n, err
 		}
 		s.readAheadBuffer = takeBodyBuffer(readAheadSize)
-		n, err = s.conn.netConn.Read(*s.readAheadBuffer)
+		n, err = s.readConnection(*s.readAheadBuffer)
 		s.readAhead, s.lastReadFilledBuffer = (*s.readAheadBuffer)[:n], n == readAheadSize
 	}
 	n = copy(p, s.readAhead)

@@ -17,10 +17,15 @@ const (
 	headerRoom = 384
 	// largeBody is the size from which a write of its own costs less than a copy.
 	largeBody = 16 << 10
+	// fullWrite is how much of the answers to pulls may gather for one write.
+	fullWrite = 200 << 10
 )
 
 // flushRounds bounds the writes of one flush, so that the answers of others cannot keep its caller for long.
 const flushRounds = 4
+
+// chunksPerWrite bounds the chunks of a write that does not wait.
+const chunksPerWrite = 16
 
 // writeChunk holds encoded frames, and the pooled buffer in which they lie.
 type writeChunk struct {
@@ -193,13 +198,32 @@ func (c *conn) flushNonBlocking() {
 	}
 	out := c.advanceWrite(0)
 	for round := 1; len(out) > 0; round++ {
-		n := c.socket.tryWrite(out)
+		var room [chunksPerWrite][]byte
+		n := c.socket.TryWrite(c.appendUnsent(room[:0])...) // The ordinary write of the rest meets a lasting error again.
 		full := n < len(out)
 		if out = c.advanceWrite(n); len(out) > 0 && (full || round == flushRounds) {
 			go c.write()
 			return
 		}
 	}
+}
+
+// appendUnsent fills a list with the next frames to write, as far as it has room. Only the writer calls it.
+func (c *conn) appendUnsent(list [][]byte) [][]byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	list = append(list, c.chunkBeingWritten.frames)
+	for _, chunk := range c.queuedChunks[:min(len(c.queuedChunks), cap(list)-len(list))] {
+		list = append(list, chunk.frames)
+	}
+	return list
+}
+
+// hasFullWrite reports whether further answers would not make the next write cheaper.
+func (c *conn) hasFullWrite() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unsentBytes >= fullWrite
 }
 
 // write sends what is queued, until there is no more.
@@ -220,6 +244,11 @@ func (c *conn) advanceWrite(n int) []byte {
 	defer c.mu.Unlock()
 	c.forceChargeMemory(-n)
 	c.unsentBytes -= n
+	for n > len(c.chunkBeingWritten.frames) {
+		n -= len(c.chunkBeingWritten.frames)
+		releaseBuffer(c.chunkBeingWritten.buffer)
+		c.chunkBeingWritten = c.nextChunk()
+	}
 	if c.chunkBeingWritten.frames = c.chunkBeingWritten.frames[n:]; len(c.chunkBeingWritten.frames) == 0 {
 		releaseBuffer(c.chunkBeingWritten.buffer)
 		c.chunkBeingWritten = c.nextChunk()
