@@ -10,7 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Entry is a method of a server for trusted callers in its process, which pass Go values.
+// Entry is a method of a server for trusted callers that pass Go values: those in its process, and the handlers of
+// another protocol.
 type Entry struct {
 	server   *Server
 	to       destination

@@ -32,7 +32,7 @@ const (
 
 	// openingTimeout bounds the connection, its handshake and the greetings.
 	openingTimeout = 5 * time.Second
-	// silenceTimeout ends a lane whose peer takes no bytes, as it ends a connection of gRPC.
+	// silenceTimeout ends a lane whose peer takes no bytes. That may also be a storage whose disk hangs for so long.
 	silenceTimeout = 5 * time.Second
 )
 
@@ -184,6 +184,6 @@ func (c *conn) sendAtOnce(encode func() []byte) bool {
 func (c *conn) finishFrame(rest []byte) {
 	defer c.writing.Unlock()
 	if c.socket.WriteAll(rest) != nil {
-		c.close() // The lane's reader reports the failure.
+		c.close() // The next read or write of the lane fails.
 	}
 }

@@ -71,8 +71,9 @@ func (s *storage) open(stream context.Context, ticket []byte) (*conn, error) {
 	case stream.Err() != nil, errors.Is(err, errors.ErrUnsupported):
 	case s.failures.Add(1) >= failuresToReport:
 		if _, known := s.dialer.reported.LoadOrStore(s.addr, true); !known {
-			s.dialer.Log.Info("messages travel by gRPC, which is slower, because the way to a storage does not pass plain TCP",
-				slog.String("address", s.addr), slog.Any("error", err))
+			s.dialer.Log.Info("messages to and from a storage stay on gRPC, which is slower",
+				slog.String("address", s.addr), slog.Any("error", err),
+				slog.String("remedy", "let any relay between the proxy and the storage pass TCP, and not only HTTP/2"))
 		}
 	}
 	return lane, err

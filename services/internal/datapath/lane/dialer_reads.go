@@ -13,6 +13,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -35,7 +36,7 @@ type Placement struct {
 	// Added leaves room after each record, so that record.AppendPatched can add so many bytes to it where it lies.
 	Added int
 	// Fits reports whether a buffer may take so many records with so many bytes. A buffer takes at least one record.
-	// All records share one buffer if it is nil.
+	// If Fits is nil, all records share one buffer.
 	Fits func(count, bytes int) bool
 	// Buffer returns the next buffer. The call may still end by gRPC, and its records then lie elsewhere.
 	Buffer func(size int) []byte
@@ -85,6 +86,9 @@ func headOf(method string, opts []grpc.CallOption) (readHead, *Placement) {
 		return readHead{kind: kindGetMany}, nil
 	case storagev1.MessageService_Get_FullMethodName:
 		for _, o := range opts {
+			if _, ok := o.(grpcx.OnHeader); ok { // The caller limits only the time until the answer begins.
+				return readHead{}, nil
+			}
 			if p, ok := o.(*Placement); ok && p.Added <= maxAdded {
 				return readHead{kind: kindGetRecords, added: p.Added}, p
 			}

@@ -78,10 +78,11 @@ func (s *storage) newSendStream(
 // moveToLane opens the lane, and lets all later groups take it.
 func (s *sendStream) moveToLane(ticket []byte) {
 	lane, err := s.storage.open(s.life, ticket)
-	for pause := newPause(); err != nil; lane, err = s.storage.open(s.life, ticket) {
-		if errors.Is(err, errors.ErrUnsupported) || !pause.Wait(s.life) {
+	for tries, pause := 1, newPause(); err != nil; tries++ { // A failed try may have used the ticket up.
+		if tries == failuresToReport || errors.Is(err, errors.ErrUnsupported) || !pause.Wait(s.life) {
 			return
 		}
+		lane, err = s.storage.open(s.life, ticket)
 	}
 	context.AfterFunc(s.life, lane.close)
 	s.mu.Lock()

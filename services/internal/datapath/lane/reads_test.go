@@ -68,7 +68,7 @@ func TestALaneAnswersAsGRPCDoes(t *testing.T) {
 	})
 }
 
-func TestATracedReadGoesByGRPC(t *testing.T) {
+func TestAReadThatIsTracedOrAwaitsItsHeaderGoesByGRPC(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, grpcx.TLSSection{})
 	r.awaitReadLane()
@@ -78,7 +78,10 @@ func TestATracedReadGoesByGRPC(t *testing.T) {
 	}))
 	_, err := storagev1.NewMessageServiceClient(r.wrapped).Get(ctx, &storagev1.GetRequest{})
 	if err != nil || r.laneReads.Load() != onLanes {
-		t.Errorf("a lane has carried the read, or it has failed: %v", err)
+		t.Errorf("a lane has carried the traced read, or it has failed: %v", err)
+	}
+	if r.get(1, 1, grpcx.OnHeader{Arrived: func() {}}); r.laneReads.Load() != onLanes {
+		t.Error("a lane has carried a read that awaits its header")
 	}
 }
 

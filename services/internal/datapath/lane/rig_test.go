@@ -126,6 +126,7 @@ func (r *rig) OpenReadLane(_ *storagev1.OpenReadLaneRequest, stream storagev1.La
 		resp, err := madeUp(ctx, req)
 		if read.WantsRecords && len(resp.GetRecords()) > 0 {
 			size := int(req.GetMaxBytes())
+			read.Buffer(size) // A read whose file is removed under it begins anew in the archive.
 			free := read.Buffer(len(resp.GetRecords()) * (size + read.Added))
 			copy(free, bytes.Repeat([]byte{0xFF}, len(free))) // as after an earlier use
 			for _, raw := range resp.GetRecords() {

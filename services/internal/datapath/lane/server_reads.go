@@ -28,7 +28,7 @@ type Read struct {
 	deadline time.Time
 	buffers  []*[]byte
 	head     []byte // It is the beginning of the answer's frame.
-	filled   int    // It counts the bytes of the first buffer that the added records take.
+	filled   int    // It counts the bytes of the last buffer that the added records take.
 }
 
 // Buffer returns memory for records, which is used again after Answer.
@@ -38,9 +38,12 @@ func (r *Read) Buffer(size int) []byte {
 	return *b
 }
 
-// AddRecord adds the next record of the first Buffer to the answer. Its room includes the gap behind it.
+// lastBuffer has the records of a Get. An earlier buffer is left from a try that retention has overtaken.
+func (r *Read) lastBuffer() []byte { return *r.buffers[len(r.buffers)-1] }
+
+// AddRecord adds the next record of the last Buffer to the answer. Its room includes the gap behind it.
 func (r *Read) AddRecord(size, room int) {
-	clear((*r.buffers[0])[r.filled+size : r.filled+room]) // The gap has the bytes of the buffer's earlier use.
+	clear(r.lastBuffer()[r.filled+size : r.filled+room]) // The gap has the bytes of the buffer's earlier use.
 	r.head = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(r.head, uint32(size)), uint32(room))
 	r.filled += room
 }
@@ -60,7 +63,7 @@ func (r *Read) Answer(reply proto.Message, err error) {
 		r.head, reply = append(r.head[:0], answerFailed), status.Convert(grpcx.ToStatus(err)).Proto()
 	} else if r.filled > 0 {
 		binary.BigEndian.PutUint16(r.head[1:], uint16(sizeTable(r.head[1+countSize:]).count()))
-		records = (*r.buffers[0])[:r.filled]
+		records = r.lastBuffer()[:r.filled]
 	}
 	if r.lane.netConn.SetWriteDeadline(r.deadline) != nil || r.lane.sendMessage(r.head, reply, records) != nil {
 		r.lane.close()

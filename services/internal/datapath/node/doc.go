@@ -3,8 +3,9 @@
 // of its own process through InProcessQueueReader.
 //
 // Each call goes to the node that serves just then: as a Go call if that node has registered itself in this process, as
-// in `broker`, else over gRPC. Either way a caller can leave a disk that hangs, and gets the same results and errors.
-// The tests that run against both ways are appender_test.go of the storage's app and consumer_test.go of the broker's.
+// in `broker`, else over gRPC. The gRPC connection may hand sends and reads to lanes (package lane). In each way a
+// caller can leave a disk that hangs, and gets the same results and errors. The tests that run against all three ways
+// are appender_test.go of the storage's app and consumer_test.go of the broker's.
 //
 // Sends have one way to the log, whether they are traced, repeated or batches. Each try of a put joins the queue of a
 // link, whose goroutine hands all that has gathered to the storage as one group (package sendgroup). A first try needs

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"runtime/debug"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -57,7 +58,7 @@ func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessSt
 
 // NewConsumeClient wraps a coordinator's client, whose options should have CoordinatorFinder and StorageFinder.
 func NewConsumeClient(n *network.Network, c *coordinator.Client) ConsumeClient {
-	return consumeClient{c, n, new(readAhead)}
+	return consumeClient{c, n, newReadAhead(debug.SetMemoryLimit(-1))}
 }
 
 // consumeClient leaves the search for nodes, the choice among them and the retries to its client.

@@ -18,7 +18,7 @@ import (
 // consumer that works through a backlog, one read fetches the messages of many pulls.
 
 const (
-	// smallReadMessages and smallReadBytes bound a small read. Its reply takes one slot, which stands for 256 KiB.
+	// smallReadMessages and smallReadBytes bound a small read. Its reply takes one slot.
 	smallReadMessages = 512
 	smallReadBytes    = 248 << 10
 	// largeReadMessages and largeReadBytes bound a read that takes largeReadSlots. A storage allows no more messages.
@@ -27,8 +27,9 @@ const (
 	largeReadSlots    = 4
 	// maxSlots is the number of buffer slots for a broker group. Queues that find none are read pull by pull.
 	maxSlots = 64
-	// maxSlotsWithLargeRead is how many slots may be in use with a new large read, so that further queues find one.
-	maxSlotsWithLargeRead = maxSlots * 3 / 4
+	// slotMemory is about the most that the buffers of a slot take, because their sizes are rounded up. In a process
+	// with little memory, the slots of a broker group take only one in memoryShare parts of the limit.
+	slotMemory, memoryShare = 512 << 10, 8
 	// largeReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be
 	// large. So a slow disk, network or consumer gets small reads.
 	largeReadTimePerSlot = 50 * time.Millisecond
@@ -55,7 +56,7 @@ func nextPullKeyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset in
 type pullSeries struct {
 	key             nextPullKey
 	bufferedRecords *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
-	buffers         []*[]byte              // Each has the buffered records of one pull. They are nil after gRPC.
+	buffers         []*[]byte              // Each has the buffered records of one pull. After gRPC, the only one is nil.
 	room            Padding                // It is the padding in those buffers.
 	expires         time.Time
 	pulledAt        time.Time // It is when the last pull was answered.
@@ -65,13 +66,20 @@ type pullSeries struct {
 	needsLargeRead  bool
 }
 
-// readAhead holds the series of pulls of one broker group. The zero value is empty.
+// readAhead holds the series of pulls of one broker group.
 type readAhead struct {
+	slots int // It is the number of all buffer slots.
+
 	mu              sync.Mutex
 	series          map[nextPullKey]*pullSeries // A pull removes its series while it uses it.
 	usedBufferSlots int                         // It counts the buffer slots of all series.
 	outOfSlots      bool                        // A series has found no slot since the last sweep.
 	sweepTimer      *time.Timer                 // It is nil while there are no series.
+}
+
+// newReadAhead takes the memory limit of the process, in bytes.
+func newReadAhead(memoryLimit int64) *readAhead {
+	return &readAhead{slots: int(min(maxSlots, memoryLimit/memoryShare/slotMemory))}
 }
 
 // fetchFunc reads at the storage.
@@ -191,11 +199,11 @@ func (a *readAhead) takeSeries(key nextPullKey) pullSeries {
 	case now.After(r.expires):
 		return pullSeries{}
 	case r.bufferedRecords != nil: // The series keeps its slots.
-	case now.Before(r.largeReadsUntil) && a.usedBufferSlots+largeReadSlots <= maxSlotsWithLargeRead:
+	case now.Before(r.largeReadsUntil) && a.usedBufferSlots+largeReadSlots <= a.slots*3/4: // Other queues find a slot.
 		r.bufferSlots = largeReadSlots
 	case r.needsLargeRead:
 		return pullSeries{}
-	case a.usedBufferSlots < maxSlots:
+	case a.usedBufferSlots < a.slots:
 		r.bufferSlots = 1
 	default:
 		a.outOfSlots = true
@@ -248,7 +256,7 @@ func (a *readAhead) sweep() {
 }
 
 // isWorthReadingAhead reports whether one call could serve several pulls like this one. The records of a light queue
-// state the offsets of another queue, so split could not divide them.
+// state the offsets of another queue, so splitRecords could not divide them.
 func isWorthReadingAhead(req *storagev1.GetRequest, got ReadResult) bool {
 	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > smallReadMessages/2 {
 		return false

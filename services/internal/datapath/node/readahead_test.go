@@ -19,7 +19,7 @@ import (
 
 // backlog is one queue of a storage in another process. A nil record is one that the filter passes over.
 type backlog struct {
-	readAhead
+	*readAhead
 	records [][]byte
 	damaged int64 // the offset at which reads fail; 0: none
 	calls   int
@@ -28,7 +28,8 @@ type backlog struct {
 var errDamaged = errors.New("a record is damaged")
 
 func newBacklog(count int, bodySize func() int) *backlog {
-	b, host := &backlog{records: make([][]byte, count)}, netip.MustParseAddrPort("127.0.0.1:1")
+	b, host := &backlog{readAhead: newReadAhead(1 << 30), records: make([][]byte, count)},
+		netip.MustParseAddrPort("127.0.0.1:1")
 	for i := range b.records {
 		if size := bodySize(); size >= 0 {
 			draft := &record.Draft{Topic: "T", Body: make([]byte, size), BornHost: host, StoreHost: host}
@@ -136,6 +137,19 @@ func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 		synctest.Wait()
 		if holding, runs := b.size(); holding != 0 || runs != 0 {
 			t.Errorf("%d places are held, and %d runs are left", holding, runs)
+		}
+	})
+}
+
+func TestAProcessWithLittleMemoryReadsLessAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog(2000, kibibyte)
+		b.readAhead = newReadAhead(48 << 20)
+		for range maxSlots {
+			b.pull(new(coordinator.Serving), 0, 2)
+		}
+		if slots, _ := b.size(); slots != 12 {
+			t.Errorf("%d slots are held", slots)
 		}
 	})
 }

@@ -99,7 +99,8 @@ func (c *conn) switchStagingBroker(b *Broker) {
 	}
 }
 
-// startStagedSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
+// startStagedSends starts the sends that the reader has checked, and writes the answers that it has queued. The reader
+// calls it before it waits for anything.
 func (c *conn) startStagedSends() {
 	g := &c.stagedSends
 	if len(g.firstPutTries) > 0 {
