@@ -1,0 +1,34 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+// The other scenes and the runs test lanes only if the simulated proxies use them.
+func TestMessagesBetweenProxyAndStorageLeaveGRPC(t *testing.T) {
+	metered(t, "3", world.Services, func(s *stage, m *meter) {
+		const count, size = 500, 30_000
+		s.awaitHealth()
+		s.addTopic("orders", "NORMAL", 1)
+		c := s.classicCallerAt(s.world.Proxies[0])
+		seen := m.during(func() {
+			for range count {
+				c.send("orders", 0, size, "").wait()
+			}
+			if got := c.pullUntil(time.Now().Add(time.Minute), "readers", 0, count); got < count*size {
+				t.Errorf("only %d bytes have arrived", got)
+			}
+		})
+		for _, method := range []string{
+			storagev1.SendService_SendGroups_FullMethodName, storagev1.MessageService_Get_FullMethodName,
+		} {
+			if seen.byPurpose[method].bytes > count*size/5 {
+				t.Errorf("gRPC has carried much of the messages:\n%v", seen)
+			}
+		}
+	})
+}
