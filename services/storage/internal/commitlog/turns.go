@@ -8,8 +8,8 @@ import (
 
 // A disk with a limit delivers in bursts, and the readers of a burst keep all processors busy. Go looks at the network
 // only every 10 ms then, so each step of a send waits that long. Therefore, while the log grows, cold readers work in
-// turns: on half of the processors, and there for half of the time. They also wait for sends that are under way, but
-// keep a fifth of the time even if sends never end.
+// turns, so that their whole cost takes half of the time on half of the processors. They also wait for sends that are
+// under way, but keep a fifth of the time even if sends never end.
 
 const (
 	// coldLife is how long a Fetch makes its part of the log cold, and how long a log that has grown counts as growing.

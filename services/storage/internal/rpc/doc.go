@@ -5,7 +5,7 @@
 // reply exceeds the limit that the server was given: lists have pages, reads stop before it, ranges are streamed.
 //
 // Sends takes the groups of sends that proxies pass on, as SendService or by a function call. InProcess adds the reads
-// for the proxy of this process, with Go values (node.InProcessStorage).
+// for the proxy of this process, with Go values (node.InProcessStorage). Lanes serves the reads that come on lanes.
 //
 // What this package does not do: it decides nothing, and keeps no state beyond a call or a session of sends.
 package rpc
