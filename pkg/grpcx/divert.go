@@ -132,14 +132,14 @@ func (s *Server) Secure(raw net.Conn) (net.Conn, error) {
 	return secured, raw.SetDeadline(time.Time{})
 }
 
-// emptySettings is the frame with which an HTTP/2 server may begin.
-const emptySettings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+// settingsFrame is how an HTTP/2 server may begin. Its one setting is the default for the size of frames.
+const settingsFrame = "\x00\x00\x06\x04\x00\x00\x00\x00\x00" + "\x00\x05\x00\x00\x40\x00"
 
 // RefuseOther closes a connection that ServerOptions.OtherProtocol does not admit. It counts as a failed handshake. The
 // caller gets the first bytes of a gRPC server, by which a slave at the wrong port names its mistake.
 func (s *Server) RefuseOther(conn net.Conn, why error) {
 	s.meters.handshakeFailed(conn, why)
-	_, _ = io.WriteString(conn, emptySettings) // The caller may have left.
+	_, _ = io.WriteString(conn, settingsFrame) // The caller may have left.
 	_ = conn.Close()
 }
 
