@@ -102,7 +102,8 @@ func TestAColdReaderKeepsItsShareOfTheTime(t *testing.T) {
 					<-time.After(each)
 					turn.End()
 				}
-				if share := reads * 100 / int(length/each); share < c.percent-3 || share > c.percent+3 {
+				const wholeCostOfEach = 2 * each // The kernel and the proxy work as long as the reader.
+				if share := reads * 100 / int(length/wholeCostOfEach); share < c.percent-3 || share > c.percent+3 {
 					t.Errorf("%d reads have had %d %% of the time", reads, share)
 				}
 			})
