@@ -112,6 +112,7 @@ func TestForbiddenTopicsAreChangedReplicatedAndKept(t *testing.T) {
 	is(update(0, "forbidden_topics", "u"), "")
 	master.halt()
 	master.start().awaitOpen().awaitForbidden("u")
+	slave.awaitForbidden("u") // Its earlier list would pass for the imported one.
 
 	imported, err := jsonfile.Decode(entry.Groups, []byte(barredGroup))
 	is(err, "")
