@@ -10,9 +10,9 @@ import (
 
 // The other scenes and the runs test lanes only if the simulated proxies use them.
 func TestMessagesBetweenProxyAndStorageLeaveGRPC(t *testing.T) {
-	metered(t, "3", world.Services, func(s *stage, m *meter) {
-		const count, size = 500, 30_000
-		s.awaitHealth()
+	m := newMeter()
+	onStage(t, "3", world.Services, func(s *stage) {
+		const count, size = 500, 20_000
 		s.addTopic("orders", "NORMAL", 1)
 		c := s.classicCallerAt(s.world.Proxies[0])
 		seen := m.during(func() {
@@ -30,5 +30,5 @@ func TestMessagesBetweenProxyAndStorageLeaveGRPC(t *testing.T) {
 				t.Errorf("gRPC has carried much of the messages:\n%v", seen)
 			}
 		}
-	})
+	}, func(o *world.Options) { o.Tap, o.Spans, o.LargeMessages, o.SyncFlush = m.see, nil, true, false })
 }

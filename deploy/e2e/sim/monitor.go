@@ -173,7 +173,9 @@ func (v *view) update(g *world.Group, b admin.BrokerStatus) {
 	if v.serves && b.Witness.GetAlone() && v.aloneSince.IsZero() {
 		v.aloneSince = time.Now()
 	}
-	v.master = cmp.Or(master, v.master)
+	if v.serves && master != v.master {
+		v.master, v.since = master, time.Now()
+	}
 	answering := slices.DeleteFunc(slices.Clone(b.Storages), func(n admin.StorageStatus) bool { return n.Err != nil })
 	for _, n := range answering {
 		v.conflict = v.conflict || n.Status.GetReason() == reasonConflict

@@ -36,6 +36,7 @@ type view struct {
 	rival      *world.Machine // a writable master below the highest epoch that the group has had
 	serves     bool           // it is the master still
 	aloneSince time.Time      // zero: it does not confirm alone
+	since      time.Time      // when the monitor first saw that master
 	ready      bool           // the status says that the group would survive its loss
 	lastPut    time.Time
 	// longestPause is for how long a probe has waited at most in the present step of an ordinary day.

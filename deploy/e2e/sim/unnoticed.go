@@ -75,7 +75,9 @@ func (e *episode) loseSlave(m *world.Machine) {
 	if e.dice.IntN(3) == 0 {
 		lose, away = e.isolate, oldRouteLife-unnoticedPause
 	}
-	g, began := e.world.Groups[0], time.Now()
+	g := e.world.Groups[0]
+	time.Sleep(time.Until(e.now.viewOf(g).since.Add(classicMoveTime))) // Until then, a route may name the former master.
+	began := time.Now()
 	lose(pick(e.dice, without(g.Nodes, e.now.viewOf(g).master)))
 	time.Sleep(away)
 	for _, s := range apps.Streams() {
