@@ -187,7 +187,10 @@ func (s *storage) runReadLane() {
 		_, _ = stream.Recv() // The next read asks gRPC what is wrong.
 		cancel()
 	}()
-	for backoff.Sleep(ctx, idleTime) && !s.reads.dropIfUnused(lane) { //nolint:revive // The condition does the work.
+	for backoff.Sleep(ctx, idleTime) {
+		if s.reads.dropIfUnused(lane) {
+			break
+		}
 	}
 	lane.close()
 	s.reads.forget(lane)
@@ -197,7 +200,8 @@ func (s *storage) openReadLane(
 	ctx context.Context, cancel context.CancelFunc,
 ) (storagev1.LaneService_OpenReadLaneClient, *conn, error) {
 	tooSlow := time.AfterFunc(openingTimeout, cancel)
-	stream, err := storagev1.NewLaneServiceClient(s.ClientConnInterface).OpenReadLane(ctx, &storagev1.OpenReadLaneRequest{})
+	service := storagev1.NewLaneServiceClient(s.ClientConnInterface)
+	stream, err := service.OpenReadLane(ctx, &storagev1.OpenReadLaneRequest{})
 	var granted *storagev1.OpenReadLaneResponse
 	if err == nil {
 		granted, err = stream.Recv()

@@ -94,7 +94,7 @@ func (s *Server) ServeReads(
 		if err := r.serveNext(ctx, g.lane, handle); errors.Is(err, errMalformed) {
 			return err
 		} else if err != nil {
-			return nil //nolint:nilerr // The proxy has closed the lane, and repeats an unanswered read by gRPC.
+			return nil // The proxy has closed the lane, and repeats an unanswered read by gRPC.
 		}
 	}
 }

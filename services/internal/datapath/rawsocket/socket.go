@@ -88,7 +88,7 @@ func (d *direction) moveAll(pieces ...[]byte) error {
 	return nil
 }
 
-// keep copies the pieces that are not empty into the direction's own list, so that the caller's list stays on its stack.
+// keep copies the pieces that are not empty into the direction's list, so that the caller's list stays on its stack.
 func (d *direction) keep(pieces [][]byte) [][]byte {
 	list := d.pieces[:0]
 	for _, p := range pieces {
