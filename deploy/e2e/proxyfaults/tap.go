@@ -57,9 +57,15 @@ func (t *tap) addPuts(n int) int {
 	return t.puts
 }
 
-// readProxy reads a connection from a proxy to a storage.
+// readProxy reads a connection from a proxy to a storage, which is one of gRPC or a lane. It may miss a body whose
+// beginning is divided between two reads.
 func (t *tap) readProxy(conn io.Reader) {
-	eachGRPCMessage(bufio.NewReader(conn), func(b []byte) { t.addPuts(len(bodies.FindAll(b, -1))) })
+	for piece := make([]byte, 64<<10); ; {
+		n, err := conn.Read(piece)
+		if t.addPuts(len(bodies.FindAll(piece[:n], -1))); err != nil {
+			return
+		}
+	}
 }
 
 // readClient reads a connection of either protocol from a client to a proxy.
