@@ -14,7 +14,7 @@ builds:
     id: broker
     main: ./services/broker
     binary: bin/broker
-    goos: [linux]
+    goos: [linux, darwin]
     goarch: [amd64, arm64]
     env: [CGO_ENABLED=0]
     flags: [-trimpath]
@@ -24,10 +24,15 @@ builds:
   - {<<: *program, id: configsync, main: ./services/configsync, binary: bin/configsync}
   - {<<: *program, id: proxy, main: ./services/proxy, binary: bin/proxy}
   - {<<: *program, id: ledger, main: ./services/ledger, binary: bin/ledger}
+  - {<<: *program, id: windows, main: ./services/tandemctl, binary: bin/tandemctl, goos: [windows], goarch: [amd64]}
 
 archives:
   - name_template: "{{ .ProjectName }}-{{ .Version }}-{{ .Os }}-{{ .Arch }}"
     formats: [tar.gz]
+    # The archive for Windows has only tandemctl.
+    allow_different_binary_count: true
+    format_overrides:
+      - {goos: windows, formats: [zip]}
     wrap_in_directory: true
     builds_info: {owner: root, group: root, mode: 0o755}
     files:

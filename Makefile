@@ -13,7 +13,7 @@ export GOFLAGS     := $(sort $(shell go env GOFLAGS) -trimpath -gcflags=all=-dwa
 BIN      := bin
 TOOLS    := .bin
 SERVICES := storage configsync ledger proxy broker tandemctl
-RELEASE  := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' pkg/version/version.go)
+RELEASE  := $(shell sed -n 's/^const Number = "\(.*\)".*$$/\1/p' pkg/version/version.go)
 COMMIT   := $(shell git describe --always --abbrev=8 --exclude='*' --dirty=.dirty 2>/dev/null)
 VERSION  ?= $(RELEASE)$(addprefix +,$(COMMIT))
 LDFLAGS  := -s -w -X main.version=$(VERSION)
@@ -89,6 +89,7 @@ lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; 
 	@$(MAKE) api-reference API_PAGES=.gen-check && diff -q --to-file $(API_PAGES) .gen-check/*.md || \
 	  { rm -rf .gen-check; echo 'the API reference does not match proto/: run make generate and commit'; exit 1; }
 	@rm -rf .gen-check
+	TANDEM_TEST_PLATFORMS=1 go test -vet=off -count=1 -run TestPlatforms ./pkg/internal/archtest
 	$(LINT) fmt --diff
 	$(LINT) run ./...
 	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
@@ -147,6 +148,12 @@ race: build ## The tests of make test with the race detector, also the heaviest 
 delays: ## The service tests with pauses where goroutines meet, to find races (LATE=derived/dispatch: that task wakes up late).
 	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip CrashPoints \
 	  $(if $(filter file,$(origin PKGS)),./services/*/app ./services/tandemctl/internal/cli ./pkg/client/...,$(PKGS))
+
+# The tag selects the files for macOS wherever Linux can run them.
+.PHONY: test-portable
+test-portable: ## The tests of the broker, the storage and the file system with the code for macOS.
+	@TANDEM_TEST_SKIP=heavy $(GOTEST) -tags portable -short -p 4 -parallel 4 -timeout 9m \
+	  ./services/broker/... ./services/storage/app ./services/storage/internal/replication/... ./pkg/vfs ./pkg/mappedfile
 
 .PHONY: soak
 soak: ## The timing tests at full length (minutes instead of milliseconds).
@@ -292,7 +299,7 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 
 ##@ Continuous integration
 
-NIGHTLY := nightly-simulate nightly-zones nightly-procedures nightly-compose nightly-pauses
+NIGHTLY := test-portable nightly-simulate nightly-zones nightly-procedures nightly-compose nightly-pauses
 
 # A scene that lacks a tool fails here, where it would else be skipped.
 ci-code ci-system ci-processes $(NIGHTLY): export TANDEM_TEST_STRICT := 1
@@ -343,7 +350,7 @@ ci-processes:
 	@.ci/stage parity $(MAKE) -o build parity FORM=broker SEED=2 COUNT=24 TESTFLAGS=-short
 
 .PHONY: nightly $(NIGHTLY)
-nightly: ## What takes too long for ci: the five targets below, each also after another one has failed.
+nightly: ## What takes too long for ci: test-portable and the targets below, each also after another one has failed.
 	@code=0; for part in $(NIGHTLY); do .ci/stage $$part $(MAKE) $$part || code=1; done; exit $$code
 
 nightly-simulate: ## The simulation with three seeds that are made from today's date (SEEDS=1-20).
@@ -363,10 +370,10 @@ nightly-pauses: pauses ## All scenes of pauses, with brokers and with separate s
 
 # A snapshot needs no tag and publishes nothing.
 .PHONY: dist
-dist: $(RELEASER) ## Archives for Linux on amd64 and arm64, and their checksums, in dist/ (needs git and micromamba).
+dist: $(RELEASER) ## Archives for Linux, macOS and Windows, and their checksums, in dist/ (needs git and micromamba).
 	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
 	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
-	@rm -rf dist/*_linux_* dist/*.json dist/config.yaml $(BIN)/licenses
+	@rm -rf dist/*_{linux,darwin,windows}_* dist/*.json dist/config.yaml $(BIN)/licenses
 	@ls dist/*
 
 .PHONY: images

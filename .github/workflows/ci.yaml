@@ -40,3 +40,27 @@ jobs:
       - name: Allow the user namespaces in which tests get a network of their own
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make ${{ matrix.target }}
+
+  laptops:
+    name: ${{ matrix.os }}
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
+        with:
+          go-version: 1.26.x
+      - run: go build ./pkg/client/...
+      - run: go run ./services/tandemctl version
+      - name: A broker in a test, and the playground
+        if: runner.os == 'macOS'
+        run: |
+          go test ./services/broker/brokertest ./pkg/client/examples
+          make build
+          bin/tandemctl playground --for 1s

@@ -12,7 +12,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -63,11 +62,16 @@ func (t TLS) Validate(server bool) error {
 
 func (t TLS) files() [3]string { return [3]string{t.CertFile, t.KeyFile, t.CAFile} }
 
-// stamp identifies the version of a file.
-type stamp struct {
-	inode uint64
-	size  int64
-	mtime time.Time
+// stamps identify the versions of the files. A file that is not named, or was not found, has nil.
+type stamps [3]os.FileInfo
+
+func (s stamps) equal(other stamps) bool {
+	return slices.EqualFunc(s[:], other[:], func(a, b os.FileInfo) bool {
+		if a == nil || b == nil {
+			return a == b
+		}
+		return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+	})
 }
 
 // settled is the age below which a file's time stamp cannot distinguish two writes.
@@ -83,7 +87,7 @@ type keyring struct {
 	mu     sync.Mutex
 	config *tls.Config
 	creds  credentials.TransportCredentials // made of config
-	seen   [3]stamp                         // of the files when they were read last
+	seen   stamps                           // of the files when they were read last
 	fresh  bool                             // they were then too young for seen to be reliable
 	faulty bool                             // they could not be used then
 }
@@ -115,7 +119,7 @@ func (k *keyring) fault(err error) error {
 	return e
 }
 
-func (k *keyring) stamps() (out [3]stamp, fresh bool, err error) {
+func (k *keyring) stamps() (out stamps, fresh bool, err error) {
 	now := time.Now()
 	for i, name := range k.files.files() {
 		if name == "" {
@@ -125,10 +129,7 @@ func (k *keyring) stamps() (out [3]stamp, fresh bool, err error) {
 		if err != nil {
 			return out, false, err
 		}
-		out[i] = stamp{size: fi.Size(), mtime: fi.ModTime()}
-		if st, ok := fi.Sys().(*syscall.Stat_t); ok {
-			out[i].inode = st.Ino
-		}
+		out[i] = fi
 		fresh = fresh || now.Sub(fi.ModTime()) < settled
 	}
 	return out, fresh, nil
@@ -175,7 +176,7 @@ func (k *keyring) current() credentials.TransportCredentials {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	seen, fresh, err := k.stamps()
-	same := seen == k.seen
+	same := seen.equal(k.seen)
 	if err == nil && same && !k.fresh && !k.faulty {
 		return k.creds
 	}

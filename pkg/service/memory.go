@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/tandemlog/tandem/pkg/service/ballast"
 )
@@ -35,9 +34,7 @@ func limitMemory(log *slog.Logger) {
 
 // Memory returns the memory of the machine, or the limit of the container where that is lower, bytes.
 func Memory() int64 {
-	var info syscall.Sysinfo_t
-	_ = syscall.Sysinfo(&info) // fails only for a bad pointer
-	total := int64(info.Totalram) * int64(info.Unit)
+	total := machineMemory()
 	if limit := containerMemory(os.DirFS("/")); limit > 0 {
 		return min(total, limit)
 	}

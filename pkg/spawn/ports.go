@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -88,6 +89,9 @@ func (p *Ports) holdOne(port int) bool {
 		return false
 	}
 	addr := ":" + strconv.Itoa(port)
+	if runtime.GOOS == "darwin" { // There, a listener on all addresses does not conflict with one on loopback.
+		addr = Loopback(port)
+	}
 	c, err := net.ListenPacket("udp", addr) //nolint:noctx // does not block
 	if err != nil {
 		return false

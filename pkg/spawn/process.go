@@ -10,8 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Process is one run of a command.
@@ -25,8 +23,9 @@ type Process struct {
 }
 
 // Start starts cmd. What it prints is appended to log, except for a stream that cmd sends elsewhere already. The process is
-// killed when its parent dies, unless cmd.SysProcAttr is set. It has a process group of its own: where a shell ends before what
-// it started in the background, the kernel sends SIGCONT to that group if a process in it is stopped.
+// killed when its parent dies (see OwnGroup), unless cmd.SysProcAttr is set. It has a process group of its own: where a
+// shell ends before what it started in the background, the kernel sends SIGCONT to that group if a process in it is
+// stopped. On Windows, Start fails.
 func Start(name, log string, cmd *exec.Cmd) (*Process, error) {
 	p := &Process{Name: name, Log: log, Cmd: cmd, done: make(chan struct{})}
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o644)
@@ -35,7 +34,7 @@ func Start(name, log string, cmd *exec.Cmd) (*Process, error) {
 	}
 	defer out.Close() //nolint:errcheck // the child has its own descriptor
 	// The child inherits the lock with the descriptor: it lasts as long as the child.
-	if err := unix.Flock(int(out.Fd()), unix.LOCK_SH); err != nil {
+	if err := lockShared(out); err != nil {
 		return nil, fmt.Errorf("lock the log of %s: %w", name, err)
 	}
 	if p.from, err = out.Seek(0, io.SeekEnd); err != nil {
@@ -48,7 +47,7 @@ func Start(name, log string, cmd *exec.Cmd) (*Process, error) {
 		cmd.Stdout = out
 	}
 	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+		cmd.SysProcAttr = OwnGroup(syscall.SIGKILL)
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
@@ -70,11 +69,7 @@ func Running(log string) (bool, error) {
 		return false, err
 	}
 	defer f.Close() //nolint:errcheck // nothing was written; it ends the lock
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		return true, nil
-	}
-	return false, err
+	return isLocked(f)
 }
 
 // PID is the process's id.

@@ -1,8 +1,11 @@
+//go:build !portable
+
 package vfs
 
 import (
 	"errors"
 	"os"
+	"sync/atomic"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -17,6 +20,11 @@ const (
 
 // diskReads has an element for each read that waits for a disk. Further ones wait for a place.
 var diskReads = make(chan struct{}, maxDiskReads)
+
+// cacheReader is a part of osFile.
+type cacheReader struct {
+	alwaysWaits atomic.Bool // The file system has no read that leaves the disk out.
+}
 
 func fromDisk(read func()) {
 	diskReads <- struct{}{}

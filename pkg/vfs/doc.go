@@ -1,7 +1,7 @@
 // Package vfs is the seam between Tandem and the file system: what a store needs of a disk and nothing else.
 //
-// OS is the real thing, for Linux. Package memfs has one on the heap for tests: it keeps what a power loss would keep and
-// fails where a test asks for it. One conformance test runs on both.
+// OS is the machine's file system. Package memfs has one on the heap for tests: it keeps what a power loss would keep
+// and fails where a test asks for it. One conformance test runs on both.
 //
 //	commitlog, mappedfile, durable ...
 //	            │ vfs.FS, vfs.File, vfs.Mapping
@@ -22,6 +22,10 @@
 //
 // Lock is the lock of RocketMQ's StoreUtil and MessageStore (FileChannel.tryLock of byte 0): a Java broker and Tandem
 // exclude each other, and so do two stores in one process.
+//
+// This describes Linux. On macOS and Windows, OS is for tools and development: it reserves no blocks and no
+// descriptors, and on Windows it maps no file. The build tag "portable" selects the files for macOS on Linux, so that
+// tests can run them.
 //
 // What this package does not do: it has no buffers, no retries of failed I/O and no notion of what is in the files.
 package vfs

@@ -1,8 +1,8 @@
+//go:build !portable
+
 package vfs
 
 import (
-	"errors"
-	"math"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -34,8 +34,6 @@ func (r *reserve) open(keep int, f func() error) error {
 	return err
 }
 
-func noDescriptor(err error) bool { return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) }
-
 func (r *reserve) giveUp(keep int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,13 +57,4 @@ func (r *reserve) fill() {
 		}
 		r.held = append(r.held, fd)
 	}
-}
-
-// OpenLimit returns how many files and connections the process may have open.
-func OpenLimit() int {
-	var l unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil || l.Cur > math.MaxInt32 {
-		return math.MaxInt32
-	}
-	return int(l.Cur)
 }

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package vfs
 
 import (
@@ -177,14 +179,6 @@ func writeZeros(fd int, off, n int64) error {
 		n -= int64(m)
 	}
 	return nil
-}
-
-func fileLength(fd int) (int64, error) {
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return 0, err
-	}
-	return st.Size, nil
 }
 
 // populate makes the pages of [off, off+n) present and writable.

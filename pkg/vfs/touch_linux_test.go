@@ -1,4 +1,4 @@
-//go:build !race
+//go:build !race && !portable
 
 // The race detector stores for atomic operations, and a fault there cannot be caught.
 

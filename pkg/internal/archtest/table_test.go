@@ -24,6 +24,7 @@ func freeUnlessPure() []string {
 // under deploy/e2e one beside it, or else one under pkg/. All may import errdefs.
 func table() map[string]string {
 	return map[string]string{
+		"pkg/client/examples":                   "",
 		"pkg/watermark":                         "",
 		"pkg/version":                           "",
 		"pkg/turn":                              "",
@@ -214,6 +215,7 @@ func table() map[string]string {
 		"services/proxy/internal/filter":  "",
 		"services/proxy":                  "own grpcx service",
 		"services/broker":                 "own grpcx service",
+		"services/broker/brokertest":      "services/broker/app backoff service spawn telemetry version vfs",
 		"services/broker/app":             "services/internal/epochs/standby grpcx grpcx/authz service backoff durable nearest vfs",
 		"services/proxy/app":              "own pkg gen services/internal/adminapi services/internal/process/certwatch",
 		"services/proxy/internal/suspend": "grpcx",
@@ -329,6 +331,7 @@ func topLevel() []string {
 	return []string{
 		"go.mod", "go.sum", "proto", "gen", "services", "pkg", "deploy", "buf.yaml", "buf.gen.yaml", "Makefile", "README.md",
 		"LICENSE", ".ci", ".golangci.yml", ".goreleaser.yaml", ".editorconfig", ".gitignore", ".dockerignore", ".github",
+		".gitattributes",
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // Command is the test binary as a child that is not started yet; variable tells its TestMain to be the service. It does not outlive
@@ -17,7 +19,7 @@ import (
 func Command(variable string, args ...string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0], args...) //nolint:noctx // this binary; the test ends it
 	cmd.Env = append(os.Environ(), variable+"=1")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL} // its own group: see package spawn
+	cmd.SysProcAttr = spawn.OwnGroup(syscall.SIGKILL)
 	return cmd
 }
 

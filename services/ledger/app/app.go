@@ -267,7 +267,7 @@ func (a *app) openServer() error {
 // bootClock is a clock that goes on while the machine sleeps, milliseconds.
 func bootClock() raft.Ticks {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	if err := unix.ClockGettime(bootClockID, &ts); err != nil {
 		return raft.Ticks(time.Since(started).Milliseconds()) // a kernel without it
 	}
 	return raft.Ticks(ts.Nano() / int64(time.Millisecond))

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
@@ -98,7 +98,7 @@ func checkForm(fsys vfs.FS, dir string, owner statefile.BrokerGroup, out io.Writ
 
 // terminal returns f when it is one.
 func terminal(f *os.File) io.Writer {
-	if _, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS); err != nil {
+	if !term.IsTerminal(int(f.Fd())) {
 		return nil
 	}
 	return f

@@ -21,7 +21,7 @@ const (
 
 // contexts are the user's saved contexts.
 func (a *app) contexts() contexts.Store {
-	s := contexts.Store{Dir: a.env(contextsDirVar), Home: a.env("HOME")}
+	s := contexts.Store{Dir: a.env(contextsDirVar), Home: cmp.Or(a.env("HOME"), a.env("USERPROFILE"))}
 	base := a.env("XDG_CONFIG_HOME")
 	if base == "" && s.Home != "" {
 		base = filepath.Join(s.Home, ".config")

@@ -115,10 +115,14 @@ func TestQueuesShortensTopics(t *testing.T) {
 }
 
 func TestVersionOfTheBuild(t *testing.T) {
-	var out strings.Builder
-	a := &app{out: &out, env: func(string) string { return "" }, version: "v9.8.7"}
-	if a.run(t.Context(), []string{"--version"}) != exitOK || out.String() != "tandemctl v9.8.7\n" {
-		t.Error(out.String())
+	for line, want := range map[string]string{
+		"--version": "tandemctl v9.8.7\n", "version": "tandemctl v9.8.7\n", "version -o json": `{"version":"v9.8.7"}` + "\n",
+	} {
+		var out strings.Builder
+		a := &app{out: &out, env: func(string) string { return "" }, version: "v9.8.7"}
+		if a.run(t.Context(), strings.Fields(line)) != exitOK || out.String() != want {
+			t.Errorf("%s: %s", line, &out)
+		}
 	}
 	if r := ctl(t, "", "", "--version"); strings.Contains(r.out, "(") {
 		t.Errorf("%+v", r)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -134,7 +134,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	group("Backups", a.backupCommand(), a.archiveCommand(), a.restoreCommand())
 	group("The commit log", a.verifyCommand(), a.scrubCommand(), a.repairCommand(), a.flushCommand(), a.rangeCommand())
 	const other = "Other commands"
-	group(other, a.ledgerCommand(), a.benchCommand())
+	group(other, a.ledgerCommand(), a.benchCommand(), a.versionCommand())
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
 }
@@ -246,9 +246,5 @@ func (a *app) json() bool { return a.output == "json" }
 // isTerminal reports whether f is a file on a terminal.
 func isTerminal(f any) bool {
 	file, ok := fileOf(f)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetTermios(int(file.Fd()), unix.TCGETS)
-	return err == nil
+	return ok && term.IsTerminal(int(file.Fd()))
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -26,11 +26,11 @@ func columns(f any) int {
 	if !ok {
 		return 0
 	}
-	size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ)
+	n, _, err := term.GetSize(int(file.Fd()))
 	if err != nil {
 		return 0
 	}
-	return int(size.Col)
+	return n
 }
 
 // width returns how wide lines of text on f may be.

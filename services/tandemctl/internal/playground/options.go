@@ -2,6 +2,7 @@ package playground
 
 import (
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -50,6 +51,8 @@ func (o *Options) Failover() bool {
 
 func (o *Options) check() error {
 	switch {
+	case runtime.GOOS == "windows":
+		return invalidf("the services do not run on Windows: start the playground in WSL, or use deploy/compose.yaml")
 	case o.Slaves < 0 || o.Slaves > 8:
 		return invalidf("--slaves %d is not within 0 and 8", o.Slaves)
 	case o.Slaves > 0 && (o.Acks < 1 || o.Acks > o.Slaves):

@@ -86,7 +86,7 @@ func (n *Process) start(env []string, exits chan<- *Process) (err error) {
 	cmd := exec.Command(n.Bin, "-config", n.Config) //nolint:noctx // Stop ends it
 	cmd.Env = env
 	// In a process group of its own it does not get Ctrl-C, so the playground can stop the nodes in order.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	cmd.SysProcAttr = spawn.OwnGroup(syscall.SIGTERM)
 	if n.Process, err = spawn.Start(n.Name, n.LogFile, cmd); err != nil {
 		return errdefs.Newf(errdefs.Internal, "START_FAILED", "cannot start %s", n.Bin).Wrap(err).
 			WithRemedy("name another binary with --%s-bin", n.service)

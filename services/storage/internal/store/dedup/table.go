@@ -216,7 +216,7 @@ func (t *table) reallocateShard(s *shard, slots int) {
 	var memory []byte
 	if slots > 0 {
 		var err error
-		const flags = unix.MAP_ANON | unix.MAP_PRIVATE | unix.MAP_POPULATE
+		const flags = unix.MAP_ANON | unix.MAP_PRIVATE | mapPopulate
 		if memory, err = unix.Mmap(-1, 0, slots*entrySize, unix.PROT_READ|unix.PROT_WRITE, flags); err != nil {
 			return
 		}

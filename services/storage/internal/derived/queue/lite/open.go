@@ -9,8 +9,6 @@ import (
 	"math"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -44,7 +42,7 @@ func (h head) rebuilding() bool { return h.dispatched < h.rebuildTo }
 func New(fsys vfs.FS, root string, folders []string) *Table {
 	return &Table{
 		fsys: fsys, root: root, saving: make(chan struct{}, 1), queues: map[string]*Queue{},
-		head: head{lastEnded: none}, folders: folders, syncFS: unix.Syncfs,
+		head: head{lastEnded: none}, folders: folders, syncFS: syncFS,
 	}
 }
 

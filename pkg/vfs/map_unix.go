@@ -1,6 +1,9 @@
+//go:build unix
+
 package vfs
 
 import (
+	"io/fs"
 	"os"
 	"unsafe"
 
@@ -9,6 +12,71 @@ import (
 
 // detachPiece bounds the pages that one system call takes out of a mapping, bytes. It takes about a millisecond.
 const detachPiece = 32 << 20
+
+func (o *osFile) Map(size int64, write bool) (Mapping, error) {
+	m := &osMapping{file: o, name: o.f.Name(), write: write}
+	err := o.do("mmap", func(fd int) error {
+		var err error
+		m.mem, err = mmap(fd, size, write)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// osMapping is closed by its owner, who knows that the bytes are not used any more.
+type osMapping struct {
+	file  *osFile
+	name  string
+	write bool
+	mem   []byte // nil once closed
+}
+
+func (m *osMapping) Bytes() []byte { return m.mem }
+
+func (m *osMapping) Populate(off, n int64) error {
+	if m.mem == nil {
+		return &fs.PathError{Op: "populate", Path: m.name, Err: fs.ErrClosed}
+	}
+	if !m.write {
+		return &fs.PathError{Op: "populate", Path: m.name, Err: unix.EACCES}
+	}
+	if err := populate(m.mem, off, n); err != nil {
+		return classify(m.name, &fs.PathError{Op: "populate", Path: m.name, Err: err})
+	}
+	return nil
+}
+
+func (m *osMapping) Blank(off, n int64) error { return m.replace(-1, off, n) }
+
+func (m *osMapping) Restore(off, n int64) error {
+	return m.file.do("mmap", func(fd int) error { return m.replace(fd, off, n) })
+}
+
+// replace maps the pages of [off, off+n) anew, from fd or as zeros.
+func (m *osMapping) replace(fd int, off, n int64) error {
+	if m.mem == nil {
+		return &fs.PathError{Op: "mmap", Path: m.name, Err: fs.ErrClosed}
+	}
+	if err := remap(m.mem, fd, off, n, m.write); err != nil {
+		return &fs.PathError{Op: "mmap", Path: m.name, Err: err}
+	}
+	return nil
+}
+
+func (m *osMapping) Close() error {
+	if m.mem == nil {
+		return &fs.PathError{Op: "munmap", Path: m.name, Err: fs.ErrClosed}
+	}
+	mem := m.mem
+	m.mem = nil
+	if err := munmap(mem); err != nil {
+		return &fs.PathError{Op: "munmap", Path: m.name, Err: err}
+	}
+	return nil
+}
 
 // mmap refuses what lies after the end of the file: touching it would be a SIGBUS.
 func mmap(fd int, size int64, write bool) ([]byte, error) {

@@ -1,0 +1,5 @@
+package spawn
+
+import "syscall"
+
+func setDeathSignal(*syscall.SysProcAttr, syscall.Signal) {}

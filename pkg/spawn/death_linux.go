@@ -1,0 +1,5 @@
+package spawn
+
+import "syscall"
+
+func setDeathSignal(attributes *syscall.SysProcAttr, s syscall.Signal) { attributes.Pdeathsig = s }

@@ -1,0 +1,3 @@
+package dedup
+
+const mapPopulate = 0
