@@ -3,6 +3,7 @@ package commitlog
 import (
 	"io"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -173,5 +174,11 @@ func (l *Log) Checkpoint() *checkpoint.File { return l.cp }
 // SetAhead says whether Append has the file after the one in use made before it is needed, and with SyncFlush filled
 // with zeros. Run does it. AppendRaw always has it made, without the zeros.
 func (l *Log) SetAhead(on bool) { l.ahead.Store(on) }
+
+// IgnoresCase reports whether the disk takes two names that differ only in case for one.
+func (l *Log) IgnoresCase() bool {
+	_, err := l.fsys.Stat(l.path(strings.ToUpper(lockFile)))
+	return err == nil
+}
 
 func (l *Log) path(name string) string { return filepath.Join(l.root, filepath.FromSlash(name)) }

@@ -39,7 +39,7 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 	if s.o.Dedup != nil {
 		s.o.Dedup.BeginEpoch(dispatched)
 	}
-	s.epoch.Store(&epoch{cursors: cursors, inherited: tail, lite: lites})
+	s.epoch.Store(&epoch{cursors: cursors, inherited: tail, lite: lites, spellings: s.spellingsInUse(tail)})
 	return nil
 }
 

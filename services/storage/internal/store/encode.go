@@ -118,6 +118,9 @@ func (g *putGroup) chooseQueue(p *Put) (int32, error) {
 		return 0, err
 	}
 	if !known {
+		if err := s.claimSpelling(m.Topic); err != nil {
+			return 0, err
+		}
 		g.topic = knownTopic{name: m.Topic, routed: m.Routed}
 		if s.o.Dedup != nil {
 			g.topic.window = s.o.Dedup.WindowLength(m.Topic)

@@ -54,6 +54,9 @@ func (s *Store) collectLightQueues(d *record.Draft, index int, e *entry) error {
 			return errdefs.Invalid(field, "the message would be in %s twice", name)
 		}
 		seen[name] = true
+		if err := s.claimSpelling(name); err != nil {
+			return err
+		}
 	}
 	e.light = append(e.light, lightDraft{*d, index, queues})
 	return nil

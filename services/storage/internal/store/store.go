@@ -98,6 +98,8 @@ type WriteGate interface {
 type Options struct {
 	// LightQueues says that a message enters the light queues that it names.
 	LightQueues bool
+	// IgnoresCase says that the disk takes two names that differ only in case for one.
+	IgnoresCase bool
 	// MaxLiteTopics bounds the lite topics of all topics together (DefaultMaxLiteTopics).
 	MaxLiteTopics int
 	// SlaveReads says when answers name slaves.
@@ -204,6 +206,8 @@ type epoch struct {
 	cursors map[queueKey]*commitlog.Cursor
 	// inherited are the ends of the queues that lacked messages of the log when the epoch began.
 	inherited map[queueKey]int64
+
+	spellings *spellings
 }
 
 type queueKey struct {
