@@ -310,7 +310,8 @@ func (a *app) openServer() error {
 	topics.TableTrustLevel, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check,
 		a.queues.CheckRetention
 	topics.OnDeleted, topics.FinishLiteDeletion = a.groups.RemoveLiteTopicsOf, a.groups.RemoveLeftoverLiteTopics
-	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.NotifyGroupOfReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
+	topics.DropBacklog, topics.IsTopicDeleted = a.deleter.DropBacklog, a.deleter.IsTopicDeleted
+	a.deleter.NotifyGroupOfReset, a.deleter.NotifyOfDeletion = a.groups.ApplyReset, a.groups.AnnounceDeletion
 	topics.Confirmer, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroupService(a.registry, a.deleter.DeleteGroup, a.role)
@@ -323,6 +324,7 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
 	admin.CheckLiteAllowed, admin.ProgressExporter, admin.Confirmer = a.upgradeGate.Check, a.groups, a.replica
+	admin.MaxTopicQueues, admin.CheckRetention = int32(a.cfg.MaxTopicQueueNums), a.queues.CheckRetention
 	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpiredLiteOffsets,
 		a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)

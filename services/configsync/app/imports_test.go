@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -73,6 +74,34 @@ func TestImportsTakeWhatBrokersWrite(t *testing.T) {
 	}
 	if _, err := m.importText(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, merge, `{"offsetTable":{"%RETRY%g+TopicA@g":{0:-1,65534:7}}}`); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAnImportWarnsOfEachValueThatACreationRefuses(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	const topics, groups = configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS
+	for _, c := range []struct {
+		kind        configsyncv1.Kind
+		name, value string
+		want        []string
+	}{
+		{topics, "plain", `{"attributes":{"dedup.window":"2m","own":"x"}}`, nil},
+		{topics, "a.b", `{"readQueueNums":0,"perm":14}`, []string{"name", "read_queues", "perm"}},
+		{
+			topics, "odd", `{"attributes":{"dedup.window":"2 minutes","mesage.type":"FIFO","reserve.time":"x"}}`,
+			[]string{"dedup.window", "did you mean message.type", "reserve.time"},
+		},
+		{topics, "%DLQ%g", `{"attributes":{"dedup.window":"2m"}}`, []string{"no effect"}},
+		{groups, "g", `{"attributes":{"consume.from":"start"}}`, []string{"consume.from"}},
+	} {
+		resp, err := m.importText(c.kind, merge, oneEntry(c.kind, c.name, c.value))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := resp.GetWarnings(); !slices.EqualFunc(got, c.want, strings.Contains) {
+			t.Errorf("%s: the warnings are %q", c.name, got)
+		}
 	}
 }
 

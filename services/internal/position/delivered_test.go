@@ -23,3 +23,25 @@ func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
 		}
 	}
 }
+
+// Two broadcasters with constant client ids have left this log at 20, and have read up to 70 at a standby that was then
+// given up. The shared range would let the second one skip, as it looks like a process whose client id has returned.
+func TestABroadcasterFromAnAbandonedStandbyIsJudgedByItsOwnRange(t *testing.T) {
+	left := DeliveredRange{State: Left, Next: 20}
+	for name, others := range map[string]SavedState{
+		"it returns first": {SharedDelivered: left},
+		"the other has gone back and reads on": {
+			SharedDelivered:   DeliveredRange{State: Reading, Next: 120},
+			AllMembersRewinds: BroadcasterState{RewoundFrom: 70, RewoundTo: 20},
+		},
+		"the other was never at the standby, and has stopped at 70": {SharedDelivered: DeliveredRange{State: Left, Next: 70}},
+	} {
+		s := Situation{Group: GroupPosition{Offset: NoOffset}, Saved: others}
+		s.Saved.Broadcaster, s.Saved.Delivered = BroadcasterState{PositionAccepted: true}, left
+		conn := Connection{ID: ConnectionID{Proxy: 1, Connection: 2}, IsReading: true, ArrivalOffset: 70}
+		report := Report{FirstUnfinished: 70, NextOffset: 70, Kind: Push, BroadcasterID: "b", Conn: conn}
+		if verdict, to := s.Judge(report), s.RewindTo(report); verdict != Rewind || to != 20 {
+			t.Errorf("%s: %v to %d", name, verdict.Proto(), to)
+		}
+	}
+}

@@ -925,7 +925,9 @@ type ImportResult struct {
 	Deleted   int64 `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	Unchanged int64 `protobuf:"varint,5,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// Offsets that the file has lower and that were kept (merge).
-	Kept          int64 `protobuf:"varint,6,opt,name=kept,proto3" json:"kept,omitempty"`
+	Kept int64 `protobuf:"varint,6,opt,name=kept,proto3" json:"kept,omitempty"`
+	// The imported values that CreateTopic or CreateGroup would refuse. After 100 of them, a last text counts the rest.
+	Warnings      []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1000,6 +1002,13 @@ func (x *ImportResult) GetKept() int64 {
 		return x.Kept
 	}
 	return 0
+}
+
+func (x *ImportResult) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type DiffRequest struct {
@@ -1379,14 +1388,15 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x04kind\x18\x03 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\"N\n" +
 	"\x0eImportResponse\x12<\n" +
-	"\aresults\x18\x01 \x03(\v2\".tandem.configsync.v1.ImportResultR\aresults\"\xba\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\".tandem.configsync.v1.ImportResultR\aresults\"\xd6\x01\n" +
 	"\fImportResult\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x12\x14\n" +
 	"\x05added\x18\x02 \x01(\x03R\x05added\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\x03R\achanged\x12\x18\n" +
 	"\adeleted\x18\x04 \x01(\x03R\adeleted\x12\x1c\n" +
 	"\tunchanged\x18\x05 \x01(\x03R\tunchanged\x12\x12\n" +
-	"\x04kept\x18\x06 \x01(\x03R\x04kept\"o\n" +
+	"\x04kept\x18\x06 \x01(\x03R\x04kept\x12\x1a\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\"o\n" +
 	"\vDiffRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x120\n" +
 	"\x05kinds\x18\x02 \x03(\x0e2\x1a.tandem.configsync.v1.KindR\x05kinds\x12\x14\n" +

@@ -1744,7 +1744,7 @@ type QueryPositionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Queue *TopicQueue            `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Where a puller is; the answer then has a verdict, and nothing about a first offset.
+	// Where a puller is; the answer then has a verdict.
 	Claim *PositionClaim `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
 	// In place of a question: a puller passes these offsets, and they count as removed. The answer is empty.
 	Gap *PassedGap `protobuf:"bytes,4,opt,name=gap,proto3" json:"gap,omitempty"`
@@ -2193,7 +2193,8 @@ type QueryPositionResponse struct {
 	// See ConsumerOffset.
 	ResetEpoch uint32 `protobuf:"varint,2,opt,name=reset_epoch,json=resetEpoch,proto3" json:"reset_epoch,omitempty"`
 	// Without an offset: the queue's first message, not counting those of a deleted topic, and whether a new group begins
-	// there by START_POSITION_UNSPECIFIED.
+	// there by START_POSITION_UNSPECIFIED. For a claim, first_offset is where the messages of a deleted topic end, or 0 if
+	// the group's offset lies among them.
 	FirstOffset   int64 `protobuf:"varint,3,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
 	BeginsAtFirst bool  `protobuf:"varint,4,opt,name=begins_at_first,json=beginsAtFirst,proto3" json:"begins_at_first,omitempty"`
 	// Without an offset: the group has started in the topic before the queue had old messages. Every puller begins at

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -53,6 +54,9 @@ type Admin struct {
 
 	// CheckLiteAllowed refuses to import lite entries while that is not safe. It may be nil.
 	CheckLiteAllowed func(context.Context) error
+	// MaxTopicQueues and CheckRetention are the limits of a new topic, of which an import warns. Both may be unset.
+	MaxTopicQueues int32
+	CheckRetention func(context.Context, time.Duration) error
 	// ProgressExporter and Confirmer may be nil.
 	ProgressExporter ProgressExporter
 	Confirmer        *replica.Confirmer
@@ -170,6 +174,9 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	}
 	if err != nil {
 		return err
+	}
+	for i, result := range resp.GetResults() {
+		result.Warnings = s.importWarnings(stream.Context(), tables[i])
 	}
 	return stream.SendAndClose(resp)
 }

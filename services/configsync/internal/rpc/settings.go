@@ -23,15 +23,19 @@ func checkAndSetAttributes(have *map[string]string, next map[string]string, know
 		if before, had := (*have)[name]; had && before == next[name] {
 			continue
 		}
-		if meant := suggestSpelling(name, known.Names()); meant != "" {
-			return errdefs.Invalid("attributes", "%.64q is no attribute", name).WithRemedy("did you mean %s?", meant)
-		}
-		if err := known.Check(name, next[name]); err != nil {
+		if err := checkAttribute(name, next[name], known); err != nil {
 			return err
 		}
 	}
 	*have = maps.Clone(next)
 	return nil
+}
+
+func checkAttribute(name, value string, known rocketmq.Attributes) error {
+	if meant := suggestSpelling(name, known.Names()); meant != "" {
+		return errdefs.Invalid("attributes", "%.64q is no attribute", name).WithRemedy("did you mean %s?", meant)
+	}
+	return known.Check(name, value)
 }
 
 // allowedTopicAttributes returns the attributes that a topic can have.

@@ -50,6 +50,7 @@ type cursor struct {
 	mu          sync.Mutex // guards the following fields; no other lock is taken under it
 	position    position.Position
 	checkedBy   *coordinator.Serving // the coordinator of the last check; nil: there was none
+	firstOffset int64                // The last check has found the messages below it to be of a deleted topic.
 	readPermit  route.ReadPermit
 	memberCache cachedMemberState
 	pulledAt    time.Time // when the last pull came
@@ -261,7 +262,7 @@ func (c *cursor) submitPositionReport(ctx context.Context, report position.Repor
 	}
 	c.withPosition(func(p *position.Position) {
 		if p.ApplyAnswer(answer, checkID) {
-			c.checkedBy = c.broker.coordinatorOfAnswer(at)
+			c.checkedBy, c.firstOffset = c.broker.coordinatorOfAnswer(at), at.GetFirstOffset()
 		}
 	})
 	if answer.Verdict == position.Move || answer.FromRelease3 { // A coordinator of release 3 gives no verdict.

@@ -1,10 +1,12 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"strings"
+	"sync"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -23,6 +25,9 @@ func (r *Request) parseGroupQueue() groupQueue {
 // cppUnknownOffset is the offset by which the C++ client learns that it must ask again later. It takes -1 and every
 // error code for "the group is new", and crashes on a success without an offset.
 const cppUnknownOffset = -2
+
+// groupWithoutOffsets is a consumer group of RocketMQ that never commits. So it starts where a deleted topic has ended.
+const groupWithoutOffsets = "SELF_TEST_C_GROUP"
 
 var (
 	errDroppingQueue = errors.New("the client has yet to drop this queue")
@@ -194,13 +199,29 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 	})
 }
 
-// searchOffset searches the queue that a request names.
+// searchOffset searches the queue that a request names, without the messages from before the topic's last deletion.
 func (r *Request) searchOffset(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
 	b, q := r.Broker(), r.parseQueue()
 	if r.Err != nil {
 		return nil, r.Err
 	}
-	return b.SearchOffset(ctx, q.topic, q.id, from)
+	var (
+		starts   []*config.HeldOffset
+		noStarts error
+		asked    sync.WaitGroup
+	)
+	asked.Go(func() { starts, noStarts = b.ConfigClient().Offsets().Starts(ctx, groupWithoutOffsets, q.topic) })
+	resp, err := b.SearchOffset(ctx, q.topic, q.id, from)
+	if asked.Wait(); err != nil || noStarts != nil {
+		return nil, cmp.Or(err, noStarts)
+	}
+	for _, start := range starts {
+		if start.GetQueueId() == q.id {
+			first := min(start.GetOffset(), resp.GetMaxQueueOffset())
+			resp.MinQueueOffset, resp.QueueOffset = max(resp.GetMinQueueOffset(), first), max(resp.GetQueueOffset(), first)
+		}
+	}
+	return resp, nil
 }
 
 func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
@@ -219,11 +240,13 @@ func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 }
 
 func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
-	resp, err := r.searchOffset(ctx, math.MaxInt64)
+	b, q := r.Broker(), r.parseQueue()
+	if r.Err != nil {
+		return Answer{}, r.Err
+	}
+	resp, err := b.SearchOffset(ctx, q.topic, q.id, math.MaxInt64)
 	if err == nil {
-		r.conn.recordOffsetLookup(r.Broker(), r.parseQueue(), func(l *position.OffsetLookup) {
-			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
-		})
+		r.conn.recordOffsetLookup(b, q, func(l *position.OffsetLookup) { l.ObserveMaxOffset(resp.GetMaxQueueOffset()) })
 	}
 	return offsetAnswer(resp.GetMaxQueueOffset()), err
 }

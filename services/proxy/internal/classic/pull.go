@@ -387,6 +387,8 @@ func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state pos
 		due := cursor.position.NeedsCheck()
 		if state == position.Moving || state == position.Rewinding {
 			p.nextOffset = cursor.position.DeliverCorrection(time.Now())
+		} else if state == position.Accepted { // It passes a deleted topic's messages as it does filtered ones.
+			p.nextOffset = max(p.nextOffset, cursor.firstOffset)
 		}
 		cursor.mu.Unlock()
 		if !due {

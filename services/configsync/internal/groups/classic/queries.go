@@ -127,6 +127,13 @@ func (ps *Registry) MayBeReading(name, topic string) bool {
 	return false
 }
 
+// GroupNames returns the names of all groups, sorted.
+func (ps *Registry) GroupNames() []string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.Sorted(maps.Keys(ps.groups))
+}
+
 // MayBeSubscribed reports whether a group has consumers, and whether one of them may subscribe to a topic.
 func (ps *Registry) MayBeSubscribed(name, topic string) (some, may bool) {
 	ps.mu.Lock()

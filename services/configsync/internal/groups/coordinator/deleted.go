@@ -6,6 +6,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // This file drops the state of deleted topics and groups, see package deletion.
@@ -52,6 +53,29 @@ func (c *Coordinator) OnOffsetsRemoved(resets []table.Reset) {
 		s.groupMeta.ForgetQueue(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.QueueID})
 	}
 	s.saver.markDirty()
+}
+
+// endOfHiddenMessages returns the offset below which a queue has messages of a deleted topic. It returns 0 if the
+// group's offset lies among them, because only an operator puts it there.
+func (s *session) endOfHiddenMessages(q groupQueue, groupOffset int64) int64 {
+	key := table.EndsAtDeletionKey(q.topic)
+	end, _ := s.opts.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(key).Get(q.id)
+	if groupOffset != entry.NoOffset && groupOffset < end.Offset {
+		return 0
+	}
+	return max(end.Offset, 0)
+}
+
+// AnnounceDeletion has the positions of a deleted topic's classic consumers checked again. That also reaches the ones
+// whose group has no offset to reset.
+func (c *Coordinator) AnnounceDeletion(topic string, resetEpoch uint32) {
+	if s := c.session.Load(); s != nil {
+		for _, group := range s.classic.GroupNames() {
+			if s.classic.MayBeReading(group, topic) {
+				s.classic.AnnounceReset(group, resetEpoch, s.now())
+			}
+		}
+	}
 }
 
 // isIdleTooLong reports whether a subscription whose offsets are all committed is to be dropped.

@@ -16,7 +16,10 @@ import (
 
 func (r *rig) marks() *deletion.Deleter {
 	waits := func(_ context.Context, group string) (bool, error) { return group == "waiting", nil }
-	return &deletion.Deleter{Tables: r.tables, Leader: r, ListQueues: r.ListBounds, HasWaitingRetries: waits, NotifyGroupOfReset: r.c.ApplyReset}
+	return &deletion.Deleter{
+		Tables: r.tables, Leader: r, ListQueues: r.ListBounds, HasWaitingRetries: waits,
+		NotifyGroupOfReset: r.c.ApplyReset, NotifyOfDeletion: r.c.AnnounceDeletion,
+	}
 }
 
 // clean runs a new cleaner for a while.

@@ -104,6 +104,7 @@ func (c *Coordinator) queryOnePosition(
 	group := s.groupPosition(ctx, q, at) // also for a query, so that a reset is recorded before a commit follows it
 	switch {
 	case report != nil:
+		resp.FirstOffset = s.endOfHiddenMessages(q, at.Offset)
 		err = s.judgePosition(ctx, q, group, position.ReportFromProto(report), resp)
 		if err == nil && resp.GetVerdict() == position.Stay.Proto() {
 			s.recordFirstRead(ctx, q, at, position.ReportFromProto(report))

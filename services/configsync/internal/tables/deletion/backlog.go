@@ -17,13 +17,20 @@ func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
 		return nil
 	}
 	resets, err := m.backlogResets(ctx, topic)
-	if err != nil || len(resets) == 0 {
+	if err != nil {
 		return err
+	}
+	// Saving a marker again gives the deletion a reset epoch, even if no group has an offset.
+	var marker []table.Reset
+	if ends := m.EndsAtDeletion(topic); len(ends) > 0 {
+		marker = append(marker, table.EndsAtDeletionKey(topic).NewReset(ends[0].Queue, ends[0].Offset))
+	} else if len(resets) == 0 {
+		return nil
 	}
 	if err := m.Leader.BeginWrite(); err != nil {
 		return err
 	}
-	epoch, err := m.Tables.ResetOffsets(ctx, resets)
+	epoch, err := m.Tables.ResetOffsets(ctx, append(marker, resets...))
 	m.Leader.EndWrite()
 	if err != nil {
 		return err
@@ -33,6 +40,7 @@ func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
 			m.NotifyGroupOfReset(r.Group, epoch)
 		}
 	}
+	m.NotifyOfDeletion(topic, epoch)
 	return nil
 }
 

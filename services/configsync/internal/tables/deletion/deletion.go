@@ -38,8 +38,10 @@ type Deleter struct {
 	ListQueues func(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
 	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set with ListQueues.
 	HasWaitingRetries func(ctx context.Context, group string) (bool, error)
-	// NotifyGroupOfReset lets the consumers of a group follow a reset. Only DropBacklog needs it.
+	// NotifyGroupOfReset lets the consumers of a group follow a reset, and NotifyOfDeletion tells all consumers of a
+	// topic. Only DropBacklog needs them.
 	NotifyGroupOfReset func(group string, resetEpoch uint32)
+	NotifyOfDeletion   func(topic string, resetEpoch uint32)
 
 	offsetsByGroup groupOffsetIndex
 }
