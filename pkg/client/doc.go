@@ -4,13 +4,14 @@
 //	c, err := client.Dial(ctx, client.Options{Addresses: []string{"10.0.0.1:10911", "10.0.0.2:10911"}})
 //	defer c.Close()
 //	result, err := c.Producer(client.ProducerOptions{}).Put(ctx, &client.Message{Topic: "orders", Body: body})
+//	err = client.Confirmed(result, err)
 //
 // # Where a message is
 //
 // A put has one of three outcomes:
 //
 //	(result, nil)            the storage answered; result.Status says where the bytes are. A status other than
-//	                         StatusOK is no error: see Stored.
+//	                         StatusOK is no error, until Confirmed makes one of it.
 //	(nil, ErrOutcomeUnknown) the request left, the answer did not come: the message may be stored.
 //	(nil, other error)       the message is not stored.
 //

@@ -38,7 +38,7 @@ func Example() {
 
 	// One message, and where it is.
 	result, err := c.Producer(client.ProducerOptions{}).Put(ctx, &client.Message{Topic: "orders", Body: []byte("first")})
-	if err != nil {
+	if err := client.Confirmed(result, err); err != nil {
 		log.Print(err)
 		return
 	}
@@ -48,9 +48,11 @@ func Example() {
 	err = c.Producer(client.ProducerOptions{}).Stream(ctx, func(s *client.Sender) error {
 		for _, body := range []string{"second", "third"} {
 			_, err := s.Send(ctx, &client.Message{Topic: "orders", Body: []byte(body)}, func(o client.Outcome) {
-				if o.Err == nil {
-					fmt.Println(client.StatusName(o.Result.GetStatus()), "at", o.Result.GetOffset())
+				if err := client.Confirmed(o.Result, o.Err); err != nil {
+					log.Print(err)
+					return
 				}
+				fmt.Println(client.StatusName(o.Result.GetStatus()), "at", o.Result.GetOffset())
 			})
 			if err != nil {
 				return err

@@ -1,8 +1,11 @@
 package client
 
 import (
+	"cmp"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // Types of the storage's API.
@@ -40,6 +43,31 @@ func Stored(s Status) bool {
 		return true
 	default:
 		return false
+	}
+}
+
+// Confirmed returns nil only if a put is confirmed, that is, if its status is StatusOK:
+//
+//	err := client.Confirmed(producer.Put(ctx, message))
+//
+// It passes an error on, and makes an error of any other status. If the message is in the master's log but may still be
+// lost, that error is an ErrOutcomeUnknown. After any other error, the message is not stored.
+func Confirmed(result *Result, err error) error {
+	status := result.GetStatus()
+	if err != nil || status == StatusOK {
+		return err
+	}
+	name, cause := StatusName(status), cmp.Or(result.GetReason(), "the storage gives no reason")
+	switch status {
+	case StatusDiskFull:
+		return errdefs.Newf(errdefs.ResourceExhausted, name, "the message is not stored: %s", cause)
+	case StatusMessageIllegal:
+		return errdefs.Newf(errdefs.InvalidArgument, name, "the message is not stored: %s", cause)
+	case StatusInSyncReplicasNotEnough, StatusNotMaster:
+		return errdefs.Newf(errdefs.Unavailable, name, "the message is not stored: %s", cause)
+	default:
+		return ErrOutcomeUnknown.WithMsg("the message is not confirmed, and may be lost: %s", cause).With("status", name).
+			WithRemedy("send it again, and let the consumers or a DEDUP_KEY drop the duplicate")
 	}
 }
 

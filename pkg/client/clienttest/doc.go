@@ -18,5 +18,7 @@
 //	g.AfterAppend(func(n *clienttest.LedgerNode, body []byte) error { ... })  // the entry is stored, the answer is lost
 //	g.Nodes[2].Stop()
 //
-// What this package does not do: it is no model of durability, and its files are no RocketMQ files.
+// What this package does not do: it is no model of durability, and its files are no RocketMQ files. It accepts
+// messages that a broker refuses, and serves neither shared consumers nor RocketMQ's clients. The package
+// services/broker/brokertest starts a real broker for those tests.
 package clienttest

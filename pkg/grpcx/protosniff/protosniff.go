@@ -2,6 +2,7 @@ package protosniff
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"net"
 
@@ -71,6 +72,20 @@ func Guess(first []byte) error {
 		return fmt.Errorf("the caller speaks TLS, this port is plain text")
 	case bytes.HasPrefix(first, []byte("GET ")), bytes.HasPrefix(first, []byte("POST ")), bytes.HasPrefix(first, []byte("HEAD ")), bytes.HasPrefix(first, []byte("PUT ")):
 		return fmt.Errorf("the caller speaks HTTP/1, this port gRPC")
+	case isClassicFrame(first):
+		return fmt.Errorf("the caller speaks RocketMQ's classic protocol, which this port does not serve: " +
+			"give it the address of a proxy, by default with the port 8081")
 	}
 	return fmt.Errorf("the caller does not speak gRPC: its first bytes are %q", first)
+}
+
+// isClassicFrame reports whether the bytes can begin a frame of RocketMQ's remoting protocol: a length, the number of
+// the header's encoding, and the length of the header.
+func isClassicFrame(first []byte) bool {
+	const leastHeader = 21
+	if len(first) < 8 || first[0] != 0 || first[4] > 1 {
+		return false
+	}
+	header := binary.BigEndian.Uint32(first[4:]) & (1<<24 - 1)
+	return header >= leastHeader && header+4 <= binary.BigEndian.Uint32(first)
 }

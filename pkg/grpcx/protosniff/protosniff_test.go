@@ -87,7 +87,7 @@ func TestOtherProtocolsAreReported(t *testing.T) {
 		"TLS, in parts": {[]string{"\x16", "\x03", "\x01" + rest}, "speaks TLS"},
 		"HTTP/1":        {[]string{"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"}, "speaks HTTP/1"},
 		"HTTP/1, POST":  {[]string{"POST /x HTTP/1.1\r\nHost: a\r\n\r\n"}, "speaks HTTP/1"},
-		"remoting":      {[]string{"\x00\x00\x00\x7d\x00\x00\x00\x69{\"code\":105}" + rest}, `first bytes are "\x00\x00\x00}`},
+		"remoting":      {[]string{"\x00\x00\x00\x7d\x00\x00\x00\x69{\"code\":105}" + rest}, "the address of a proxy"},
 		"almost":        {[]string{"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n"}, "first bytes are \"PRI * HTTP/2.0"},
 	} {
 		self := say(t, addr, tc.parts...)

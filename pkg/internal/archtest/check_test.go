@@ -159,6 +159,9 @@ func refuse(from, target, rule string, test bool) string {
 	if (from == "services/broker/app" || test && serviceOf(from) != "") && target == serviceOf(target)+"/app" {
 		return ""
 	}
+	if test && from == "pkg/client/examples" && target == "services/broker/brokertest" {
+		return ""
+	}
 	if from == simulated && target == serviceOf(target)+"/app" {
 		return ""
 	}

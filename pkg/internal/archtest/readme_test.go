@@ -65,7 +65,7 @@ func checkReadme(tree fs.FS) (bad []string, err error) {
 			}
 		}
 		for _, test := range testName.FindAllString(text, -1) {
-			if !tests[test] {
+			if !tests[test] && !strings.Contains(text, "func "+test+"(") { // A page may show a test of its own.
 				bad = append(bad, name+": there is no test "+test)
 			}
 		}

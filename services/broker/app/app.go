@@ -116,8 +116,9 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 func announce(ctx context.Context, c *Config, env *service.Env) {
 	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}); ctx.Err() == nil; {
 		if env.Ready(ctx) == nil {
-			env.Logger.Info("ready: RocketMQ's clients connect to this endpoint", slog.String("endpoint", c.endpoint),
-				slog.String("tandemctl_address", c.Storage.Advertise), slog.String("folder", c.Storage.StorePathRootDir))
+			env.Logger.Info("ready: RocketMQ's clients connect to this endpoint",
+				slog.String("endpoint", c.endpoint()), slog.String("tandemctl_address", c.Storage.Advertise),
+				slog.String("folder", c.Storage.StorePathRootDir))
 			return
 		}
 		pause.Wait(ctx)

@@ -33,8 +33,11 @@ type Config struct {
 	ConfigSync configsync.Config `yaml:"configsync"`
 	Proxy      proxy.Config      `yaml:"proxy"`
 
-	endpoint string // of the proxy, as clients name it
+	self node // is this node, as others name it
 }
+
+// endpoint returns the address of the proxy, as clients name it.
+func (c *Config) endpoint() string { return c.self.reaching(c.Proxy.Listen) }
 
 // parts is the number of services, which stop one after the other.
 const parts = 3

@@ -16,8 +16,8 @@ func TestNoArgumentsMeanOneNodeOnLoopback(t *testing.T) {
 	l.has(t, "storage.listen=127.0.0.1:10911", "storage.haListen=127.0.0.1:10912", "telemetry.debugListen=127.0.0.1:10913",
 		"configsync.listen=127.0.0.1:10921", "proxy.listen=127.0.0.1:8081", "storage.storePathRootDir=./data",
 		"configsync.storePathRootDir=./data", "storage.brokerRole=ASYNC_MASTER", "proxy.autoCreateTopicEnable=true")
-	if l.endpoint != "127.0.0.1:8081" || l.notes != "" {
-		t.Errorf("endpoint %s, notes %q", l.endpoint, l.notes)
+	if l.endpoint() != "127.0.0.1:8081" || l.notes != "" {
+		t.Errorf("endpoint %s, notes %q", l.endpoint(), l.notes)
 	}
 }
 

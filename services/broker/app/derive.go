@@ -152,7 +152,7 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 		d.Default("configsync.remoting.brokerAddr", self.reaching(remoting), "nodes")
 		d.Inherit("storage.haAdvertise", "configsync.remoting.haServerAddr")
 	}
-	c.endpoint = self.reaching(c.Proxy.Listen)
+	c.self = self
 	// Whoever reaches a loopback port also reaches config sync, so mqadmin gains no right there.
 	host, _, _ := net.SplitHostPort(c.Proxy.Listen) // the proxy names a wrong one
 	if isLoopback(host) && len(c.Proxy.Classic.Listen) == 0 && !c.Storage.TLS.RequireClientCert {

@@ -2,17 +2,28 @@ package app
 
 import (
 	"errors"
+	"log/slog"
 	"net"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
-// openListeners opens the ports that serve both protocols: listen, and then externalListen if it is set.
+// openListeners opens the ports that serve both protocols: listen, and then externalListen if it is set. It
+// replaces the port 0 in c.Listen by the port that the system has chosen.
 func openListeners(c *Config, env *service.Env) ([]net.Listener, error) {
 	main, err := env.Listen("listen", c.Listen)
-	if err != nil || c.ExternalListen == "" {
-		return []net.Listener{main}, err
+	if err != nil {
+		return nil, err
+	}
+	if host, port, _ := net.SplitHostPort(c.Listen); strings.Trim(port, "0") == "" { // Validate has checked the address.
+		c.Listen = net.JoinHostPort(host, strconv.Itoa(portOf(main)))
+		env.Logger.Info("the system has chosen the port for clients", slog.String("endpoint", c.Listen))
+	}
+	if c.ExternalListen == "" {
+		return []net.Listener{main}, nil
 	}
 	external, err := env.Listen("externalListen", c.ExternalListen)
 	return []net.Listener{main, external}, err

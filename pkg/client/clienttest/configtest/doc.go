@@ -9,4 +9,5 @@
 //	g.Nodes[0].Stop()            // as kill -9: connections break, memory stays
 //
 // What this package does not do: it checks next to nothing, saves nothing, and its files are no RocketMQ files.
+// It has no coordinator, so consumer.NewShared needs the real broker of services/broker/brokertest.
 package configtest

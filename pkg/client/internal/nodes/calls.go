@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -35,7 +36,25 @@ func Explain(err error, addr string) error {
 	if e == nil || errors.As(err, &many) || e.Meta["address"] != "" {
 		return err
 	}
-	return e.With("address", addr)
+	return withRightAddress(e).With("address", addr)
+}
+
+// withRightAddress adds a remedy to gRPC's own error for an address at which another service listens.
+func withRightAddress(e *errdefs.Error) *errdefs.Error {
+	missing, isWrongService := strings.CutPrefix(e.Msg, "unknown service tandem.")
+	if !isWrongService || e.Remedy != "" {
+		return e
+	}
+	const remedy = "name the address of %s, by default with the port %d; a proxy, with the port 8081, does not serve it"
+	switch service, _, _ := strings.Cut(missing, "."); service {
+	case "storage":
+		return e.WithRemedy(remedy, "a storage", 10911)
+	case "configsync":
+		return e.WithRemedy(remedy, "a config sync node", 10921)
+	case "ledger":
+		return e.WithRemedy(remedy, "a ledger node", 20911)
+	}
+	return e
 }
 
 // NotTaken returns the number on its stream from which on nothing was carried out, as the node says in the error that ended
