@@ -150,7 +150,8 @@ func (a *app) configImportCommand() *cobra.Command {
 			"With --replace a table becomes equal to the file: entries that the file lacks are deleted, and\n" +
 			"offsets can go down. That also ends the state BROKEN of a table.\n\n" +
 			"An impossible value, such as -5 queues, is refused with its file, entry and field. Nothing is\n" +
-			"imported then.",
+			"imported then. Other values that `topic create` or `group create` would refuse are imported, and\n" +
+			"each gets a warning.",
 		Example: "  tandemctl config import /opt/rocketmq/store/config --dry-run\n" +
 			"  tandemctl config import topics.json subscriptionGroup.json\n" +
 			"  tandemctl config import backup.json --replace --yes",
@@ -255,5 +256,11 @@ func (a *app) showImport(w io.Writer, results []*config.ImportResult) error {
 		l.add(r, human.Table(r.GetKind()), itoa(r.GetAdded()), itoa(r.GetChanged()), itoa(r.GetDeleted()),
 			itoa(r.GetUnchanged()), itoa(r.GetKept()))
 	}
-	return l.end("", nil)
+	err := l.end("", nil)
+	for _, r := range results {
+		for _, warning := range r.GetWarnings() {
+			sayf(a.errOut, "tandemctl: warning: %s\n", warning)
+		}
+	}
+	return err
 }

@@ -70,6 +70,14 @@ func priorities(s *stage) {
 	s.run("put --broker broker-a -t jobs --lite-topic a x", exitUsage, "jobs has the type PRIORITY")
 	s.soon("get -t jobs --queue 2", "PRIORITY BODY", "7 urgent")
 	s.run("topic describe jobs", exitOK, "1 message stored, priorities from 0 to 2")
+
+	s.run("topic create payments --type FIFO --queues 4", exitOK)
+	const scattered = "choose it with --queue"
+	s.run("put --broker broker-a -t payments --key account-1 paid", exitOK, scattered)
+	if r := s.run("put --broker broker-a -t payments --queue 1 paid", exitOK); strings.Contains(r.err, "FIFO") {
+		s.t.Errorf("a send to one queue gets a warning: %s", r.err)
+	}
+	s.soon("topic describe payments", "type FIFO, 2 messages stored", "no consumer group reads it")
 }
 
 // liteTopics is a scene of TestStuckGroups.

@@ -35,7 +35,10 @@ Automatic failover is on if the master is synchronous and has at least twice as 
 
 With --archive the master archives into the folder "archive" within --dir.
 
-With --traces the playground also serves the web console, which shows the traces of all nodes.`
+With --traces the playground also serves the web console, which shows the traces of all nodes.
+
+With -o json the playground prints one object for each event: "ready" has all addresses, "ended"
+names a process that has ended, and "stopped" is the last.`
 
 func (a *app) playgroundCommand() *cobra.Command {
 	var f playground.Options
@@ -138,6 +141,8 @@ func (p *play) run(ctx context.Context, runsFor time.Duration) error {
 		return mark(err, ledgerAdvice)
 	case err != nil:
 		return err
+	case p.a.json():
+		p.printEvent(p.readyEvent())
 	case p.Ledger:
 		p.introduceLedger()
 	default:
@@ -149,6 +154,10 @@ func (p *play) run(ctx context.Context, runsFor time.Duration) error {
 		defer end()
 	}
 	return p.Supervise(ctx, func(n *playground.Process) {
+		if p.a.json() {
+			p.printEvent(playEvent{Event: "ended", Processes: []playProcess{describeProcess(n)}})
+			return
+		}
 		sayf(p.a.out, "\n%s (pid %d) has ended: %v\n  start it again:  %s\n  its log:         %s\n",
 			n.Name, n.PID(), n.Wait(), p.restartCommand(n), n.LogFile)
 	})
@@ -158,6 +167,10 @@ func joined(of []*playground.Process) string { return strings.Join(playground.Ad
 
 // leave says how to go on with the data or remove it. It names only what the playground has made.
 func (p *play) leave() {
+	if p.a.json() {
+		p.printEvent(playEvent{Event: "stopped"})
+		return
+	}
 	dir := shellWord(p.Dir)
 	names := playground.MarkFile
 	for _, n := range slices.Concat(p.Nodes, p.Witnesses) {

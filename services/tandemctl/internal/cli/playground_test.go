@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"os"
@@ -76,6 +77,25 @@ func TestPlaygroundForAWhile(t *testing.T) {
 	r := ctl(t, "", "", "playground", "--no-configsync", "--storage-bin", self(t), "--dir", t.TempDir(), "--slaves", "0", "--for", "1ms")
 	if r.code != exitOK || !strings.Contains(r.out, "Ready.") || strings.Contains(r.out, "verify") {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestPlaygroundPrintsJSON(t *testing.T) {
+	t.Setenv(fakeVar, "run")
+	dir := t.TempDir()
+	r := ctl(t, "", "", "playground", "--no-configsync", "--storage-bin", self(t), "--dir", dir, "--slaves", "0",
+		"--for", "1ms", "-o", "json")
+	var events []playEvent
+	for line := range strings.Lines(r.out) {
+		var e playEvent
+		testkit.Must(t, json.Unmarshal([]byte(line), &e))
+		events = append(events, e)
+	}
+	if r.code != exitOK || len(events) != 2 || events[0].Event != "ready" || events[1].Event != "stopped" {
+		t.Fatalf("%+v", r)
+	}
+	if e := events[0]; e.Dir != dir || len(e.Storages) != 1 || e.Processes[0].Address != e.Storages[0] {
+		t.Errorf("%+v", e)
 	}
 }
 

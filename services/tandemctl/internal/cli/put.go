@@ -254,9 +254,6 @@ func (f *putFlags) messages(bodies iter.Seq[[]byte], like *client.Message) iter.
 			m := &client.Message{
 				Topic: f.topic, Body: body, Tag: f.tag, Keys: f.keys, Properties: like.GetProperties(), QueueId: like.QueueId,
 			}
-			if f.queue >= 0 {
-				m.QueueId = &f.queue
-			}
 			if !yield(f.later.apply(m)) {
 				return
 			}

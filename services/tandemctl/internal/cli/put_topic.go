@@ -42,12 +42,15 @@ func (a *app) lookAtTopic(ctx context.Context, n admin.Nodes, name string, wait 
 	return nil, err
 }
 
-// destination returns the broker group of a put, and the queue if a lite topic decides it. With --queue, the sender
-// chooses the place of a lite topic, and later sends follow it there.
+// destination returns the broker group of a put, and the queue if --queue or a lite topic decides it. With --queue, the
+// sender chooses the place of a lite topic, and later sends follow it there.
 func (a *app) destination(ctx context.Context, f *putFlags) (n admin.Nodes, queue *int32, err error) {
-	if f.kind.LiteTopic == "" || f.queue >= 0 {
+	if f.queue >= 0 {
+		queue = &f.queue
+	}
+	if f.kind.LiteTopic == "" || queue != nil {
 		n, err = a.oneGroup(ctx)
-		return n, nil, err
+		return n, queue, err
 	}
 	err = a.withCluster(ctx, func(c *admin.Cluster) error {
 		if _, err := c.Broker(""); errors.Is(err, admin.ErrMixedClusters) {
@@ -73,7 +76,8 @@ func (a *app) destination(ctx context.Context, f *putFlags) (n admin.Nodes, queu
 }
 
 // watchTopic looks at the topic before messages like m are sent to it, and gives m its kind. Its result, called after a
-// message was stored, says what the sender may not have meant: that the topic is new, or that it ignores the DEDUP_KEY.
+// message was stored, says what the sender may not have meant: that the topic is new, that it ignores the DEDUP_KEY, or
+// that the messages have no order.
 func (a *app) watchTopic(ctx context.Context, n admin.Nodes, m *client.Message, kind operation.Kind) (func(), error) {
 	name, isPlain, patience := m.GetTopic(), kind == operation.Kind{}, a.timeout
 	if isPlain {
@@ -98,6 +102,11 @@ func (a *app) watchTopic(ctx context.Context, n admin.Nodes, m *client.Message, 
 		if topic != nil && m.GetProperties()[rocketmq.PropertyDedupKey] != "" && windowOf(topic) == 0 {
 			a.advise("DEDUP_KEY has no effect, because the topic " + name + " has no deduplication window. " +
 				"Set one with `tandemctl topic update " + name + " --dedup-window 2m`.")
+		}
+		if m.QueueId == nil && topic.GetWriteQueues() > 1 &&
+			(topic.GetOrder() || rocketmq.TopicType(topic.GetAttributes()) == rocketmq.TypeFIFO) {
+			a.advise("The topic " + name + " is ordered (FIFO), but these sends take its queues in turn, whatever their " +
+				"keys. Messages keep their order only within one queue, so choose it with --queue.")
 		}
 	}, nil
 }

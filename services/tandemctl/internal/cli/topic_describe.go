@@ -40,29 +40,30 @@ type topicReader struct {
 	Lite  *admin.LiteLag
 }
 
-// describeTopicCommand writes what topic get does, and adds to it for two types of topics.
+// describeTopicCommand writes what topic get does, and adds the topic's size and lag.
 func (a *app) describeTopicCommand(k *entryCommands[*config.Topic]) *cobra.Command {
 	var all bool
-	const short = "Show the settings of a topic, and what a topic of the type LITE or PRIORITY holds"
+	const short = "Show the settings of a topic, its number of messages, and the lag of its consumer groups"
 	cmd := k.one("describe", short, func(cmd *cobra.Command, name string) error {
 		return a.withAPI(cmd.Context(), func(c *adminAPI) error {
 			found, err := topicsOf(c, a.broker).get(cmd.Context(), name)
 			if err = k.show(c, found, err); len(found) == 0 || a.json() {
 				return err
 			}
-			t := found[0].Value
-			if kind := rocketmq.TopicType(t.GetAttributes()); kind != rocketmq.TypeLite && kind != rocketmq.TypePriority {
+			d, failed := a.describeTopic(cmd.Context(), c, found[0].Value)
+			if failed != nil && d.Type != rocketmq.TypeLite && d.Type != rocketmq.TypePriority {
+				// Scripts that reach only config sync rely on the exit code 0 for these types.
+				sayf(a.errOut, "tandemctl: the size and the lag of the topic cannot be read: %v\n", failed)
 				return err
 			}
-			d, failed := a.describeTopic(cmd.Context(), c, t)
 			a.showTopic(d, c.Clustered(), all)
 			return cmp.Or(err, failed)
 		})
 	})
-	cmd.Long = "Show the settings of a topic, as `tandemctl topic get` does. For the types LITE and PRIORITY, the\n" +
-		"table is followed by the number of messages and the lag of each consumer group. For the type LITE, the\n" +
-		"command also counts the lite topics, and shows the most delayed ones of the three lite groups with\n" +
-		"the largest lag. With -o json it writes only the settings; `tandemctl group describe` has the rest."
+	cmd.Long = "Show the settings of a topic, as `tandemctl topic get` does, and then the number of its messages\n" +
+		"and the lag of each consumer group. For the type LITE, the command also counts the lite topics, and\n" +
+		"shows the most delayed ones of the three lite groups with the largest lag. With -o json it writes\n" +
+		"only the settings; `tandemctl group describe` has the rest."
 	cmd.Example = "  tandemctl topic describe chat"
 	cmd.Flags().BoolVar(&all, "all", false, "list all consumer groups, and the most delayed lite topics of each")
 	return a.localFlag(cmd)
