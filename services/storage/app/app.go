@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
@@ -64,6 +65,8 @@ type app struct {
 	slaveLogs   slaveLogs
 	stalls      stalls
 
+	statusWarning rate.Sometimes // The status is read many times a second.
+
 	folder    *check.FolderWatch
 	damage    *check.DamageList
 	scrubs    *check.Scrubber
@@ -111,6 +114,7 @@ func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, e
 
 // build opens the folder and the listeners and wires the parts.
 func (a *app) build() ([]service.Actor, error) {
+	a.statusWarning.Interval = time.Minute
 	a.folder = check.NewFolderWatch(a.fs, a.cfg.StorePathRootDir)
 	a.fs = a.folder
 	if a.cfg.WitnessOnly() {

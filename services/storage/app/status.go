@@ -101,7 +101,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	a.progress(out, &st)
 	kept, err := commitlog.ListRollbacks(a.fs, a.cfg.StorePathRootDir)
 	if err != nil {
-		a.env.Logger.Warn("kept ranges cannot be listed", slog.Any("error", err))
+		a.statusWarning.Do(func() { a.env.Logger.Warn("kept ranges cannot be listed", slog.Any("error", err)) })
 	}
 	out.Rollbacks = rpc.RollbacksOf(kept)
 	out.Damage = knownDamage(a.damage.Summary())

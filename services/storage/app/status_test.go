@@ -1,11 +1,16 @@
 package app
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
 
 func TestStatusShowsNoOffsetBeyondTheEnd(t *testing.T) {
@@ -39,4 +44,16 @@ func furthest(st *storagev1.StatusResponse) int64 {
 		at = max(at, s.GetAckedOffset(), s.GetSentOffset())
 	}
 	return at
+}
+
+func TestALastingFailureOfStatusIsLoggedOnce(t *testing.T) {
+	t.Parallel()
+	n := alone(t).start().awaitWritable()
+	testkit.Must(t, os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, commitlog.RollbackDir), nil, 0o600))
+	for range 10 {
+		n.app.status()
+	}
+	if lines := strings.Count(n.log.String(), "kept ranges cannot be listed"); lines != 1 {
+		t.Errorf("the failure is logged %d times", lines)
+	}
 }

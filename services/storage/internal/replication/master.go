@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/time/rate"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -148,6 +149,7 @@ func (m *Master) Run(ctx context.Context, ln net.Listener) error {
 // accept is RocketMQ's AcceptSocketService. It outlives errors that pass, such as too many open files.
 func (m *Master) accept(ctx context.Context, ln net.Listener, wg *sync.WaitGroup) error {
 	pause := backoff.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
+	warning := rate.Sometimes{Interval: time.Minute}
 	for {
 		conn, err := ln.Accept()
 		switch {
@@ -160,7 +162,7 @@ func (m *Master) accept(ctx context.Context, ln net.Listener, wg *sync.WaitGroup
 		case errors.Is(err, net.ErrClosed):
 			return link.ErrBroken.WithMsg("the replication listener was closed").Wrap(err)
 		}
-		m.log.Warn("accept failed", "error", err)
+		warning.Do(func() { m.log.Warn("accept failed", "error", err) })
 		pause.Wait(ctx)
 	}
 }

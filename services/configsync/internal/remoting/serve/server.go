@@ -14,6 +14,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -91,6 +92,7 @@ func (s *Server) Serve(ctx context.Context, lns ...net.Listener) error {
 // accept accepts connections, and goes on after temporary errors such as too many open files.
 func (s *Server) accept(ctx context.Context, ln net.Listener, all *sync.WaitGroup) error {
 	pause := backoff.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
+	warning := rate.Sometimes{Interval: time.Minute}
 	for {
 		conn, err := ln.Accept()
 		switch {
@@ -112,7 +114,7 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, all *sync.WaitGrou
 		case errors.Is(err, net.ErrClosed):
 			return errListener.Wrap(err)
 		}
-		s.o.Log.WarnContext(ctx, "accept failed", slog.Any("error", err))
+		warning.Do(func() { s.o.Log.WarnContext(ctx, "accept failed", slog.Any("error", err)) })
 		pause.Wait(ctx)
 	}
 }
