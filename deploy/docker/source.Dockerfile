@@ -31,6 +31,8 @@ COPY --from=programs --chown=65532:65532 /out/data /archive
 FROM storage AS broker
 # The default folder, ./data, is then the volume itself.
 WORKDIR /
+# The default folder of a broker.conf, ~/store, is then in the volume.
+ENV HOME=/data
 # Published ports do not reach a container's loopback address. Other arguments replace these.
 CMD ["-set", "storage.listen=0.0.0.0:10911", "-set", "telemetry.debugListen=0.0.0.0:10913"]
 

@@ -92,13 +92,26 @@ func (b *brokerConf) ratio(key string, least, most int64) int64 {
 	return taken
 }
 
+// imageHome is HOME in the broker's image.
+const imageHome = "/data"
+
+// defaultStore returns RocketMQ's default folder, ~/store. In earlier images that was /store, so a volume that is
+// mounted there stays in use, unless only the new folder has a log.
+func (m machine) defaultStore() string {
+	dir := filepath.Join(m.home, "store")
+	if m.home == imageHome && m.exists("/store") && (m.exists("/store/commitlog") || !m.exists(dir+"/commitlog")) {
+		return "/store"
+	}
+	return dir
+}
+
 // translate takes the keys that do not depend on the node's place in its group.
 func (b *brokerConf) translate(m machine) error {
 	if err := b.checkText(); err != nil {
 		return err
 	}
 	if !b.d.IsSet("storage.storePathRootDir") && m.home != "" {
-		dir := filepath.Join(m.home, "store")
+		dir := m.defaultStore()
 		b.assume("storePathRootDir", dir, "storePathRootDir is "+dir)
 	}
 	if !b.d.IsSet("storePathRootDir") && !b.d.IsSet("storage.storePathRootDir") {

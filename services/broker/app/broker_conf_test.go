@@ -2,6 +2,7 @@ package app
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -41,6 +42,28 @@ func TestBrokerConfIsTranslated(t *testing.T) {
 	}
 	load(t, "broker.conf", masterConf+"proxy.listen=:9000\n", "storage.flushDiskType=ASYNC_FLUSH").
 		has(t, "proxy.listen=:9000", "storage.flushDiskType=ASYNC_FLUSH")
+}
+
+func TestTheImageKeepsTheStoreInAVolume(t *testing.T) {
+	dockerfile, err := os.ReadFile("../../../deploy/docker/Dockerfile")
+	if !strings.Contains(string(dockerfile), "\nENV HOME="+imageHome+"\n") {
+		t.Errorf("the image's HOME is not %s: %v", imageHome, err)
+	}
+	for _, tc := range []struct{ home, paths, want string }{
+		{imageHome, "", "/data/store"},
+		{imageHome, "/store", "/store"},
+		{imageHome, "/store /store/commitlog /data/store/commitlog", "/store"},
+		{imageHome, "/store /data/store/commitlog", "/data/store"},
+		{"/home/mq", "/store /store/commitlog", "/home/mq/store"},
+	} {
+		exists := func(path string) bool { return slices.Contains(strings.Fields(tc.paths), path) }
+		spec := Spec("")
+		spec.Derive = func(c *Config, d service.Deriver) error {
+			return c.derive(d, machine{name: "mq-1", home: tc.home, exists: exists})
+		}
+		c, _, err := service.Load(spec, nil, write(t, "broker.conf", "brokerIP1=127.0.0.1"))
+		loaded{Config: c, err: err}.has(t, "storage.storePathRootDir="+tc.want, "configsync.storePathRootDir="+tc.want)
+	}
 }
 
 func TestBrokerConfSetsTheQuota(t *testing.T) {

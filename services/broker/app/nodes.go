@@ -1,6 +1,7 @@
 package app
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"net"
@@ -107,11 +108,16 @@ type machine struct {
 	name      string
 	addresses []netip.Addr
 	home      string // the user's folder
+	exists    func(path string) bool
 }
 
 // thisMachine leaves out what the system does not tell; a node that then finds no entry asks for -node.
 func thisMachine() (m machine) {
 	m.name, _ = os.Hostname()
+	m.exists = func(path string) bool {
+		_, err := os.Stat(path)
+		return !errors.Is(err, os.ErrNotExist) // A folder that cannot be read must be reported, not replaced.
+	}
 	m.home = os.Getenv("HOME")
 	if u, err := user.Current(); err == nil && m.home == "" { // as under systemd
 		m.home = u.HomeDir
