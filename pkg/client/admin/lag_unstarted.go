@@ -234,6 +234,9 @@ func queuesByDryResets(ctx context.Context, b *Broker, topic string) (queues []*
 	req.To = &configsyncv1.ResetRequest_Latest{Latest: true}
 	ends, err := tables.Offsets().Reset(ctx, req)
 	for _, q := range ends {
+		if q.GetNewOffset() == 0 { // A storage does not list a queue that has never had a message.
+			continue
+		}
 		queues = append(queues, &client.Queue{
 			Topic: topic, QueueId: q.GetQueueId(), MinQueueOffset: first[q.GetQueueId()], MaxQueueOffset: q.GetNewOffset(),
 		})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/prototext"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -222,6 +224,43 @@ func TestOffsetsAfterATruncatedLog(t *testing.T) {
 		}
 		if got := n.offset(topicA, "GroupLate"); got != 150 {
 			t.Errorf("node %d: the late group is at %d; what it consumed was truncated at 150", i, got)
+		}
+	}
+}
+
+func TestAResetHoldsInEmptyQueues(t *testing.T) {
+	t.Parallel()
+	g, st := withStorages(t, 1)
+	st[0].set(topicA, 1, queueEnds{2, 9, 9})
+	promote(st, 0, 1)
+	m := g[0].start().awaitOpen()
+	for _, name := range []string{topicA, "Empty"} {
+		_, err := m.topics().CreateTopic(t.Context(), &configsyncv1.CreateTopicRequest{
+			Topic: &configsyncv1.Topic{Name: name, ReadQueues: 2, WriteQueues: 3},
+		})
+		testkit.Must(t, err)
+	}
+	for i, tc := range []struct{ request, want string }{
+		{`topic:"Empty" latest:true`, "0:0 1:0 2:0 "},
+		{`topic:"Empty" earliest:true`, "0:0 1:0 2:0 "},
+		{`topic:"Empty" time{seconds:1}`, "0:0 1:0 2:0 "},
+		{`topic:"Empty" offset:0`, "0:0 1:0 2:0 "},
+		{`topic:"TopicA" latest:true`, "0:0 1:9 2:0 "},
+		{`topic:"TopicA" earliest:true`, "0:0 1:2 2:0 "},
+		{`topic:"TopicA" offset:5`, "1:5 "},
+	} {
+		req := &configsyncv1.ResetRequest{}
+		testkit.Must(t, prototext.Unmarshal(fmt.Appendf(nil, `group:"g%d" %s`, i, tc.request), req))
+		_, err := m.offsets().Reset(t.Context(), req)
+		testkit.Must(t, err)
+		query := &configsyncv1.QueryRequest{Group: req.GetGroup(), Topic: req.GetTopic()}
+		saved, err := m.offsets().Query(t.Context(), query)
+		got := ""
+		for _, o := range saved.GetOffsets() {
+			got += fmt.Sprintf("%d:%d ", o.GetQueueId(), o.GetOffset())
+		}
+		if err != nil || got != tc.want {
+			t.Errorf("%s gives the offsets %q, want %q: %v", tc.request, got, tc.want, err)
 		}
 	}
 }

@@ -56,8 +56,8 @@ type OffsetServiceClient interface {
 	// CommitOffset raises the offset of one queue, as a consumer does. A higher offset stays. It fails with
 	// SEVERAL_BROKERS if the broker group is not clear, and with OFFSET_BEYOND_END for an offset after the queue's end.
 	CommitOffset(ctx context.Context, in *CommitOffsetRequest, opts ...grpc.CallOption) (*CommitOffsetResponse, error)
-	// ResetOffsets moves a consumer group in a topic, forwards or backwards. It fails with NO_OFFSETS if the topic has no
-	// queue yet, with OFFSET_BEYOND_END, and with SEVERAL_BROKERS if it names a queue or an offset and the broker group
+	// ResetOffsets moves a consumer group in a topic, forwards or backwards. It fails with NO_OFFSETS if the topic is
+	// unknown, with OFFSET_BEYOND_END, and with SEVERAL_BROKERS if it names a queue or an offset and the broker group
 	// is not clear. A repeat moves the group to the same target again. After a PARTIAL_FAILURE, set `broker` to spare the
 	// broker groups that are done.
 	ResetOffsets(ctx context.Context, in *ResetOffsetsRequest, opts ...grpc.CallOption) (*ResetOffsetsResponse, error)
@@ -192,8 +192,8 @@ type OffsetServiceServer interface {
 	// CommitOffset raises the offset of one queue, as a consumer does. A higher offset stays. It fails with
 	// SEVERAL_BROKERS if the broker group is not clear, and with OFFSET_BEYOND_END for an offset after the queue's end.
 	CommitOffset(context.Context, *CommitOffsetRequest) (*CommitOffsetResponse, error)
-	// ResetOffsets moves a consumer group in a topic, forwards or backwards. It fails with NO_OFFSETS if the topic has no
-	// queue yet, with OFFSET_BEYOND_END, and with SEVERAL_BROKERS if it names a queue or an offset and the broker group
+	// ResetOffsets moves a consumer group in a topic, forwards or backwards. It fails with NO_OFFSETS if the topic is
+	// unknown, with OFFSET_BEYOND_END, and with SEVERAL_BROKERS if it names a queue or an offset and the broker group
 	// is not clear. A repeat moves the group to the same target again. After a PARTIAL_FAILURE, set `broker` to spare the
 	// broker groups that are done.
 	ResetOffsets(context.Context, *ResetOffsetsRequest) (*ResetOffsetsResponse, error)

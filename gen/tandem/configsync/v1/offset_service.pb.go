@@ -779,7 +779,7 @@ type ResetRequest struct {
 	// For a lite group, its parent topic means all lite topics; the answer then has their sums, as the queue -1. The
 	// topic %LMQ%$parent$name means one lite topic.
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Only this queue; unset: all queues that the storage has of the topic and all that the group has offsets of.
+	// Only this queue; unset: all queues of the topic. An offset above 0 leaves out those without messages or offsets.
 	QueueId *int32 `protobuf:"varint,3,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	// Types that are valid to be assigned to To:
 	//

@@ -112,6 +112,12 @@ func (s *Service) queuesToReset(req *configsyncv1.ResetRequest, bounds map[int32
 	for q := range bounds {
 		queues[q] = true
 	}
+	// Empty queues count too, or the group could later start behind their first messages. They have no offset but 0.
+	if t := s.tables.Snapshot(entry.Topics).Topic(req.GetTopic()); t != nil && req.GetOffset() == 0 {
+		for q := range max(t.ReadQueues, t.WriteQueues) {
+			queues[q] = true
+		}
+	}
 	for _, q := range s.offsets.Offsets(req.GetTopic(), req.GetGroup()) {
 		queues[q.Queue] = true
 	}

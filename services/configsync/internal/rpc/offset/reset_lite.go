@@ -42,7 +42,7 @@ func nothingToResetError(req *configsyncv1.ResetRequest) error {
 			WithRemedy("check both names")
 	}
 	return errNothingToReset.With("group", req.GetGroup()).With("topic", req.GetTopic()).
-		WithMsg("the topic %q has no queue yet, and the consumer group %q has no offset in it",
+		WithMsg("the topic %q has no queue with messages, and the consumer group %q has no offset in it",
 			req.GetTopic(), req.GetGroup())
 }
 
