@@ -68,9 +68,10 @@ func TestBadInput(t *testing.T) {
 		{"too many queues", "INVALID_CONFIG", "topic", func() error {
 			return second(m.topics().CreateTopic(ctx, topic(func(x *configsyncv1.Topic) { x.ReadQueues = 65536 })))
 		}},
-		{"no queues", "INVALID_CONFIG", "topic", func() error {
+		{"a negative number of queues", "INVALID_CONFIG", "topic", func() error {
 			return second(m.topics().UpdateTopic(ctx, &configsyncv1.UpdateTopicRequest{
-				Topic: &configsyncv1.Topic{Name: topicA}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"write_queues"}},
+				Topic:      &configsyncv1.Topic{Name: topicA, WriteQueues: -1},
+				UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"write_queues"}},
 			}))
 		}},
 		{"an unknown permission", "INVALID_CONFIG", "topic", func() error {

@@ -135,7 +135,7 @@ type Topic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, 1 to 127 characters of [a-zA-Z0-9_%|-].
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Queues for readers and for writers, 1 to 65,535; 0 at creation: 16.
+	// Queues for readers and for writers, up to 65,535. At creation 0 means 16; an update with a mask can set 0.
 	ReadQueues  int32 `protobuf:"varint,2,opt,name=read_queues,json=readQueues,proto3" json:"read_queues,omitempty"`
 	WriteQueues int32 `protobuf:"varint,3,opt,name=write_queues,json=writeQueues,proto3" json:"write_queues,omitempty"`
 	// Bits: 1 inherit, 2 write, 4 read; 0 to 7. Unset at creation: 6.

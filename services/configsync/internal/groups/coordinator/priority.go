@@ -48,7 +48,7 @@ func (s *session) prepareRetry(
 	if !leads || !hasPriorities(origin) {
 		return s.owner.prepareRetryOrDLQ(ctx, name, mayConfirm)
 	}
-	if err := ld.ensureQueues(ctx, name, origin.ReadQueues); err != nil {
+	if err := ld.ensureQueues(ctx, name, max(origin.ReadQueues, 1)); err != nil {
 		return nil, err
 	}
 	resp, err := ld.prepareRetryOrDLQ(ctx, name, mayConfirm)

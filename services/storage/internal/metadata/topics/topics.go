@@ -168,7 +168,8 @@ func (v *View) checkedWriteQueues(topic string, c topicConfig) (int, error) {
 }
 
 // QueueForOldRoute reports whether a write queue was removed so recently that clients may still route to it. It
-// returns the queue that takes the put, which is another one if the old queue is no longer read.
+// returns the queue that takes the put, which is another one if the old queue is no longer read. As in RocketMQ, a
+// topic without write queues takes such a put for as long as the queue is read.
 func (v *View) QueueForOldRoute(topic string, queueID int32) (int32, bool) {
 	var c topicConfig
 	if s := v.table.Load(); s != nil {
@@ -177,8 +178,13 @@ func (v *View) QueueForOldRoute(topic string, queueID int32) (int32, bool) {
 		t := v.opts.FileTopics[topic]
 		c = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 	}
-	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd ||
-		v.opts.FileTopics[topic].IsBatchCQ {
+	if queueID < 0 || v.opts.FileTopics[topic].IsBatchCQ {
+		return 0, false
+	}
+	if c.writeQueues == 0 && c.perm&chunk.PermWrite != 0 && queueID < c.readQueues {
+		return queueID, true
+	}
+	if queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd {
 		return 0, false
 	}
 	if queueID >= c.readQueues {

@@ -74,7 +74,7 @@ func TestVersions(t *testing.T) {
 func TestValidate(t *testing.T) {
 	for field, change := range map[string]func(*TopicConfig){
 		"topic":        func(c *TopicConfig) { c.Name = "a b" },
-		"read_queues":  func(c *TopicConfig) { c.ReadQueues = 0 },
+		"read_queues":  func(c *TopicConfig) { c.ReadQueues = -1 },
 		"write_queues": func(c *TopicConfig) { c.WriteQueues = 101 },
 		"perm":         func(c *TopicConfig) { c.Perm = 8 },
 		"filter_type":  func(c *TopicConfig) { c.FilterType = "NO_TAG" },

@@ -19,7 +19,7 @@ var jsonFieldNames = map[string]string{
 }
 
 // ValidateImported checks an entry of an imported file. It allows what Validate allows, and what a broker writes beyond
-// that: topics without queues (static ones), the priority bit, and the names that validateImportedName accepts.
+// that: the priority bit, and the names that validateImportedName accepts.
 func ValidateImported(key string, v Value) error {
 	err := validateImported(key, v)
 	e := errdefs.As(err)
@@ -40,7 +40,7 @@ func validateImported(key string, v Value) error {
 		if err := validateImportedName("topic", key, maxImportedTopic); err != nil {
 			return err
 		}
-		return v.validateFields(0, MaxQueues, 2*PermPriority)
+		return v.validateFields(MaxQueues, 2*PermPriority)
 	case *GroupConfig:
 		if err := validateImportedName("group", key, rocketmq.MaxGroup); err != nil {
 			return err

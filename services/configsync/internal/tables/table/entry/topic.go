@@ -119,17 +119,17 @@ func (t *TopicConfig) Clone() *TopicConfig {
 
 // Validate checks a topic before it is saved; maxQueues bounds both queue counts.
 func (t *TopicConfig) Validate(maxQueues int32) error {
-	return cmp.Or(ValidateTopicName(t.Name), t.validateFields(1, maxQueues, PermPriority))
+	return cmp.Or(ValidateTopicName(t.Name), t.validateFields(maxQueues, PermPriority))
 }
 
 // validateFields checks all but the name.
-func (t *TopicConfig) validateFields(minQueues, maxQueues int32, noPerm Perm) error {
+func (t *TopicConfig) validateFields(maxQueues int32, noPerm Perm) error {
 	for _, q := range []struct {
 		field string
 		n     int32
 	}{{"read_queues", t.ReadQueues}, {"write_queues", t.WriteQueues}} {
-		if q.n < minQueues || q.n > maxQueues {
-			return ErrField.WithField(q.field).WithMsg("%d queues", q.n).WithRemedy("use %d to %d", minQueues, maxQueues)
+		if q.n < 0 || q.n > maxQueues {
+			return ErrField.WithField(q.field).WithMsg("%d queues", q.n).WithRemedy("use 0 to %d", maxQueues)
 		}
 	}
 	if t.Perm < 0 || t.Perm >= noPerm {
