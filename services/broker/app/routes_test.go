@@ -52,7 +52,8 @@ func (c classicConn) call(request []byte) string {
 }
 
 func (c classicConn) isSentTo(b *child) bool {
-	request := &frame.Command{Code: 105, Language: frame.Java, Fields: map[string]string{"topic": "broker-a"}}
+	fields := map[string]string{"topic": "broker-a", "acceptStandardJsonOnly": "true"}
+	request := &frame.Command{Code: 105, Language: frame.Java, Fields: fields}
 	return strings.Contains(c.call(frame.Append(nil, request, 0)), `{"0":"`+b.endpoint+`"}`)
 }
 

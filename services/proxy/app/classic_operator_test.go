@@ -109,13 +109,14 @@ func TestSettingsWithoutEffectAreRefused(t *testing.T) {
 	c := newRig(t, "", allowingAdmin).classic()
 	topic := fields{"readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG"}
 	for _, attribute := range []string{
-		"cleanup.policy=COMPACTION", "queue.type=BatchCQ", "message.type=NONSENSE", "reserve.time=0", "a=b",
+		"cleanup.policy=COMPACTION", "queue.type=RocksDBCQ", "message.type=NONSENSE", "reserve.time=0", "a=b",
 	} {
 		name, _, _ := strings.Cut(attribute, "=")
 		c.says(c.call(1, 17, with(topic, "attributes", "+"+attribute), ""), name)
 	}
 	c.call(17, 351, nil, "")
 	c.call(0, 17, with(topic, "attributes", "+cleanup.policy=DELETE,+queue.type=SimpleCQ,+message.type=FIFO"), "")
+	c.says(c.call(1, 17, with(topic, "attributes", "+queue.type=BatchCQ"), ""), "queue.type")
 	c.call(0, 17, with(topic, "attributes", "+reserve.time=1"), "")
 	c.call(0, 17, with(topic, "attributes", "-reserve.time"), "")
 

@@ -58,6 +58,9 @@ func (r *rig) classicOver(nc net.Conn) *classicClient {
 func (c *classicClient) frame(code int32, f fields, body string) []byte {
 	c.header.Opaque++
 	c.header.Code, c.header.Fields = code, maps.Clone(c.common)
+	if code == 105 || code == 106 {
+		c.header.Fields["acceptStandardJsonOnly"] = "true"
+	}
 	maps.Copy(c.header.Fields, f)
 	c.account.sign(c.header.Fields, body)
 	return append(frame.Append(nil, &c.header, len(body)), body...)

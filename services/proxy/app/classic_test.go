@@ -315,7 +315,7 @@ func TestBadClassicRequestsChangeNothing(t *testing.T) {
 		{13, 310, c.sendFields(), "", "body"},
 		{13, 310, c.sendFields(), strings.Repeat("x", 1025), "maxMessageSize"},
 		{13, 310, c.sendFields("DELAY=soon"), "x", "DELAY"},
-		{13, 320, c.sendFields(), strings.Repeat("\x00\x00\x00\x18", 6), "do not add up"},
+		{13, 320, c.sendFields(), strings.Repeat("\x00\x00\x00\x18", 6), "no complete message"},
 		{14, 310, with(c.sendFields(), "e", "4"), "x", "no write queue 4"},
 		{16, 310, with(c.sendFields(), "b", "SCHEDULE_TOPIC_XXXX"), "x", "system topic"},
 		{17, 310, with(c.sendFields(), "b", "missing"), "x", "topic create"},

@@ -29,7 +29,6 @@ func TestListsShowOnlyWhatTheCallerMaySee(t *testing.T) {
 	admin := r.may("Super").classic()
 	for _, topic := range []string{mine, hidden} {
 		admin.call(0, 310, with(admin.sendFields(), "b", topic), "x")
-		// A reset finds nothing to do until the message is in its queue.
 		admin.eventually(30, fields{"topic": topic}, "", func(a reply) bool { return a.Fields["offset"] == "1" })
 		for _, group := range []string{mine, hidden} {
 			admin.call(0, 200, nil, fmt.Sprintf(`{"groupName":%q}`, group))

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -148,6 +149,7 @@ func (c *classicClient) dependsOnHarmed() bool {
 func (c *classicClient) readRoute(ctx context.Context, topic string) {
 	var r route
 	p, err := c.askNameServer(ctx, topic)
+	p.body = bytes.ReplaceAll(p.body, []byte(`{0:`), []byte(`{"0":`)) // The Go client gets the id without quotes.
 	if err = p.decode(err, &r); err != nil {
 		c.logf("cannot read the route of %s: %v", topic, err)
 		return

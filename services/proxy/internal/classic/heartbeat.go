@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -29,20 +30,31 @@ const maxReportedSubscriptions = 32
 
 // heartbeatData is the body of a heartbeat.
 type heartbeatData struct {
-	ClientID  string                       `json:"clientID"`
-	Producers []struct{ GroupName string } `json:"producerDataSet"`
-	Consumers []consumerData               `json:"consumerDataSet"`
+	ClientID  string                               `json:"clientID"`
+	Producers jsonList[struct{ GroupName string }] `json:"producerDataSet"`
+	Consumers jsonList[consumerData]               `json:"consumerDataSet"`
 }
 
 type consumerData struct {
 	GroupName                                   string
 	ConsumeType, MessageModel, ConsumeFromWhere javaEnum
-	Subscriptions                               []subscriptionData `json:"subscriptionDataSet"`
+	Subscriptions                               jsonList[subscriptionData] `json:"subscriptionDataSet"`
 }
 
 type subscriptionData struct {
 	Topic, SubString, ExpressionType string
 	SubVersion                       json.Number
+}
+
+// jsonList is a JSON array. It may be written as {} if it is empty, because Lua has one type for arrays and objects.
+type jsonList[T any] []T
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (l *jsonList[T]) UnmarshalJSON(text []byte) error {
+	if inner, isObject := bytes.CutPrefix(text, []byte("{")); isObject && string(bytes.TrimSpace(inner)) == "}" {
+		return nil
+	}
+	return json.Unmarshal(text, (*[]T)(l))
 }
 
 // javaEnum is the name of a Java enum value, or its ordinal as some clients write it.

@@ -147,7 +147,7 @@ var overloadedAnswer = Answer{Code: sendErrorCode(nil, grpcx.ErrOverloaded), Rem
 
 var overloadedHeader = frame.NewTemplate(frame.Command{
 	Code: int32(overloadedAnswer.Code), Remark: overloadedAnswer.Remark, Flag: frame.FlagResponse,
-	Language: frame.Java, Version: remoting.Version,
+	Language: frame.Java, Version: remoting.Version, List: sendAnswerFields,
 })
 
 // queueOverloadAnswer queues the refusal of a send, and reports whether the caller must start write.

@@ -36,6 +36,15 @@ func sendBornAt(born time.Time, flag int32) *Request {
 	}}
 }
 
+func TestTheRefusalOfAnOverloadHasFields(t *testing.T) {
+	for _, encoding := range []frame.Encoding{frame.JSON, frame.Binary} {
+		a, err := frame.Parse(encoding, overloadedHeader.Append(nil, encoding, 1, 0)[frame.PrefixSize:])
+		if err != nil || a.Field(propRegion) != region || a.Field("TRACE_ON") != "true" {
+			t.Errorf("%+v, %v", a, err)
+		}
+	}
+}
+
 func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 	const long = 2 * time.Second
 	for name, c := range map[string]struct {

@@ -6,6 +6,7 @@ import (
 	"compress/zlib"
 	"encoding/binary"
 	"io"
+	"strings"
 	"testing"
 	"unicode/utf8"
 
@@ -38,11 +39,21 @@ func TestBatches(t *testing.T) {
 	}
 	for name, body := range map[string][]byte{
 		"empty": nil, "cut short": good[:len(good)-1], "a byte more": append(bytes.Clone(good), 0),
-		"size": changed(3, 1), "negative size": changed(0, 0xff), "body length": changed(19, 4),
-		"negative body length": changed(16, 0xff),
+		"body length": changed(19, 4), "negative body length": changed(16, 0xff), "properties length": changed(23, 1),
 	} {
 		if _, err := parseBatch(body, anyMemory); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestTheSizeFieldOfABatchedMessageIsIgnored(t *testing.T) {
+	item := batchItem("one", "TAGS\x01a\x02")
+	for _, size := range []int{len(item) - 4, len(item) + 4, 2 * len(item), 0, -1} {
+		binary.BigEndian.PutUint32(item, uint32(size))
+		got, err := parseBatch(bytes.Repeat(item, 2), anyMemory)
+		if err != nil || len(got) != 2 || string(got[1].Body) != "one" || got[1].Property("TAGS") != "a" {
+			t.Errorf("size %d: %v, %v", size, got, err)
 		}
 	}
 }
@@ -117,6 +128,22 @@ func TestAHeartbeatMayHaveNumbersForNames(t *testing.T) {
 	if r.Err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.subscriptions) != 1 ||
 		m.subscriptions["T"].version != 17 || m.subscriptions["T"].storageTagFilter != "a || b" {
 		t.Errorf("%v, %v", m, r.Err)
+	}
+}
+
+func TestAHeartbeatMayHaveEmptyObjectsForLists(t *testing.T) {
+	for lists, valid := range map[string]bool{
+		`"producerDataSet":{},"consumerDataSet":{ }`:                                                true,
+		`"producerDataSet":null,"consumerDataSet":[{"groupName":"g","subscriptionDataSet":{}}]`:     true,
+		`"consumerDataSet":[{"groupName":"g","subscriptionDataSet":[{"tagsSet":{},"codeSet":{}}]}]`: true,
+		`"consumerDataSet":{"groupName":"g"}`:                                                       false,
+		`"producerDataSet":""`:                                                                      false,
+	} {
+		r, members := heartbeatOf(`{"clientID":"c",` + lists + `}`)
+		if valid && (r.Err != nil || len(members) != strings.Count(lists, "groupName")) ||
+			!valid && errdefs.ClassOf(r.Err) != errdefs.InvalidArgument {
+			t.Errorf("%s: %v, %v", lists, members, r.Err)
+		}
 	}
 }
 

@@ -447,13 +447,14 @@ func (p *pull) buildAnswer(cursor *cursor, c Code, body []byte) Answer {
 
 // pullAnswers has the header for each result code of a pull that has not failed.
 var pullAnswers = map[Code]*frame.Template{
-	success: pullAnswerTemplate(success), pullNotFound: pullAnswerTemplate(pullNotFound),
-	pullRetry: pullAnswerTemplate(pullRetry), pullOffsetMoved: pullAnswerTemplate(pullOffsetMoved),
+	// The Rust client rocketmq-client-v4 ignores the messages of an answer that lacks RocketMQ's remark.
+	success: pullAnswerTemplate(success, "FOUND"), pullNotFound: pullAnswerTemplate(pullNotFound, ""),
+	pullRetry: pullAnswerTemplate(pullRetry, ""), pullOffsetMoved: pullAnswerTemplate(pullOffsetMoved, ""),
 }
 
-func pullAnswerTemplate(c Code) *frame.Template {
+func pullAnswerTemplate(c Code, remark string) *frame.Template {
 	return frame.NewTemplate(frame.Command{
-		Code: int32(c), Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
+		Code: int32(c), Remark: remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
 		List: []frame.Field{{Name: "suggestWhichBrokerId", Value: "0"}},
 	}, "maxOffset", "minOffset", "nextBeginOffset")
 }

@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -72,7 +73,20 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 			})
 		}
 	}
-	return JSONAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
+	return r.BrokerDataAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
+}
+
+// firstStandardJSONVersion is RocketMQ 4.9.4.
+const firstStandardJSONVersion = 401
+
+// BrokerDataAnswer is JSONAnswer for a body with results of BrokerData. Like a name server, it gives older clients the
+// broker ids without quotes: the Lua client of APISIX looks for the master under the number 0.
+func (r *Request) BrokerDataAnswer(body map[string]any) (Answer, error) {
+	a, err := JSONAnswer(body)
+	if r.Version < firstStandardJSONVersion && !strings.EqualFold(r.Field("acceptStandardJsonOnly"), "true") {
+		a.Body = bytes.ReplaceAll(a.Body, []byte(`"brokerAddrs":{"0":`), []byte(`"brokerAddrs":{0:`))
+	}
+	return a, err
 }
 
 // usesVIPChannel reports whether the client, with its defaults, connects to the port two below a route's.
@@ -81,8 +95,9 @@ func (r *Request) usesVIPChannel() bool {
 }
 
 // routePermOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
+// A topic without write queues attracts no producer, and tools show its permission from the route.
 func routePermOf(t route.Topic, data route.QueueData) int32 {
-	if t.ShowsWritable(data) || isRetryTopic(t.Name) {
+	if t.ShowsWritable(data) || isRetryTopic(t.Name) || data.Config.GetWriteQueues() == 0 {
 		return data.Perm()
 	}
 	return data.Perm() &^ permWrite

@@ -349,8 +349,8 @@ func (s *Server) resolveSendQueue(
 	case err != nil:
 	case data.RefusesSends():
 		err = route.ErrBrokerPermission.With("broker", b.Name)
-	case t.AcceptingQueueCount(data) == 0:
-		err = Refuse(NoPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
+	case t.AcceptingQueueCount(data) == 0, queueID < 0 && data.Config.GetWriteQueues() == 0:
+		err = Refuse(NoPermission, "the topic may not be written; %s", t.WriteRemedy())
 	case !fits(t, data):
 		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:

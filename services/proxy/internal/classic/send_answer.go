@@ -17,13 +17,17 @@ import (
 // maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
 const maxAnsweredIDs = 1 << 18
 
+// sendAnswerFields are in every answer to a send or a reply. EMQX's client ignores an answer without fields, and so
+// would report no refusal.
+var sendAnswerFields = []frame.Field{{Name: propRegion, Value: region}, {Name: "TRACE_ON", Value: "true"}}
+
 var sendOK = sendAnswerTemplate(Answer{})
 
 // sendAnswerTemplate returns the header template of the answer to a send that is in the log.
 func sendAnswerTemplate(a Answer) *frame.Template {
 	return frame.NewTemplate(frame.Command{
 		Code: int32(a.Code), Remark: a.Remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
-		List: []frame.Field{{Name: propRegion, Value: region}, {Name: "TRACE_ON", Value: "true"}},
+		List: sendAnswerFields,
 	}, "msgId", "queueId", "queueOffset", "transactionId", "recallHandle")
 }
 

@@ -78,17 +78,25 @@ func parseProperties(text string) ([]byte, error) {
 // their lengths. These are the sizes of what comes before the body, and before the properties.
 const batchItemHead, propsLengthSize = 20, 2
 
+// batchItemEnds returns where the body of a batch's first message ends, and where that message ends. Like RocketMQ, it
+// ignores the message's size field, which EMQX's client gets wrong.
+func batchItemEnds(batch []byte) (bodyEnd, end int64, complete bool) {
+	if len(batch) < batchItemHead {
+		return 0, 0, false
+	}
+	bodyEnd = batchItemHead + int64(binary.BigEndian.Uint32(batch[16:]))
+	if end = bodyEnd + propsLengthSize; end <= int64(len(batch)) {
+		end += int64(binary.BigEndian.Uint16(batch[bodyEnd:]))
+	}
+	return bodyEnd, end, end <= int64(len(batch))
+}
+
 // countBatch checks the sizes in a batch, and returns the number of its messages.
 func countBatch(body []byte) (count int, _ error) {
 	for at := 0; at < len(body) || at == 0; count++ {
-		item := body[at:]
-		if len(item) < batchItemHead+propsLengthSize {
+		_, size, complete := batchItemEnds(body[at:])
+		if !complete {
 			return 0, errdefs.Invalid("body", "the batch has no complete message at byte %d", at)
-		}
-		size, bodyEnd := int64(binary.BigEndian.Uint32(item)), batchItemHead+int64(binary.BigEndian.Uint32(item[16:]))
-		propsAt := bodyEnd + propsLengthSize
-		if size > int64(len(item)) || propsAt > size || propsAt+int64(binary.BigEndian.Uint16(item[bodyEnd:])) != size {
-			return 0, errdefs.Invalid("body", "the sizes of the batch's message at byte %d do not add up", at)
 		}
 		at += int(size)
 	}
@@ -106,7 +114,7 @@ func parseBatch(body []byte, reserve func(bytes int) error) ([]node.Message, err
 	}
 	messages := make([]node.Message, count)
 	for i := range messages {
-		size, bodyEnd := binary.BigEndian.Uint32(body), batchItemHead+binary.BigEndian.Uint32(body[16:])
+		bodyEnd, size, _ := batchItemEnds(body)
 		props, err := parseProperties(string(body[bodyEnd+propsLengthSize : size]))
 		if err != nil {
 			return nil, err

@@ -29,16 +29,17 @@ type RequestType struct {
 
 // These are the request codes that are needed outside the table.
 const (
-	sendWithLongNames  = 10
-	sendWithShortNames = 310
-	replyWithLongNames = 324
-	sendBatch          = 320
-	heartbeatCode      = 34
-	updateOffset       = 15
-	pullMessage        = 11
-	litePull           = 361
-	lockQueues         = 41
-	unlockQueues       = 42
+	sendWithLongNames   = 10
+	sendWithShortNames  = 310
+	replyWithLongNames  = 324
+	replyWithShortNames = 325
+	sendBatch           = 320
+	heartbeatCode       = 34
+	updateOffset        = 15
+	pullMessage         = 11
+	litePull            = 361
+	lockQueues          = 41
+	unlockQueues        = 42
 	// The proxy sends these requests to clients.
 	checkTransaction = 39
 	membersChanged   = 40
@@ -87,7 +88,7 @@ func (s *Server) ProducerRequestTypes() []RequestType {
 			Right: replyRight, About: "send a reply, which is not stored",
 		},
 		{
-			Code: 325, Name: "SEND_REPLY_MESSAGE_V2", Handler: s.forwardReply,
+			Code: replyWithShortNames, Name: "SEND_REPLY_MESSAGE_V2", Handler: s.forwardReply,
 			Right: replyRight, About: "send a reply, which is not stored",
 		},
 	}

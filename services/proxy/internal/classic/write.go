@@ -69,10 +69,14 @@ func (c *conn) queueAnswer(r *Request, a Answer) (mustWrite bool) {
 	if a.isPull {
 		return c.queuePullAnswer(r, a)
 	}
-	return c.queueFrame(&frame.Command{
+	header := &frame.Command{
 		Encoding: r.Encoding, Code: int32(a.Code), Opaque: r.Opaque, Flag: frame.FlagResponse,
 		Remark: a.Remark, Fields: a.Fields,
-	}, a.Body)
+	}
+	if r.isSend() || r.Code == replyWithLongNames || r.Code == replyWithShortNames {
+		header.List = sendAnswerFields
+	}
+	return c.queueFrame(header, a.Body)
 }
 
 // queueAnswerWithoutCopy queues an answer whose body lies behind headerRoom in the request's buffer, without copying

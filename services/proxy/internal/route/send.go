@@ -117,10 +117,17 @@ func (c *Cluster) writableRoute(ctx context.Context, t Topic, hasKey bool) (Topi
 		}
 	}
 	if countSendQueues(t.QueueDatas) == 0 {
-		return t, errNotWritable.With("topic", t.Name).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
+		return t, errNotWritable.With("topic", t.Name).WithRemedy("%s", t.WriteRemedy())
 	}
 	return t, nil
+}
+
+// WriteRemedy says how a topic without a writable queue gets one.
+func (t Topic) WriteRemedy() string {
+	if slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return s.Config.GetWriteQueues() > 0 }) {
+		return "permit it: `tandemctl topic update " + t.Name + " --perm rw`"
+	}
+	return "give it write queues: `tandemctl topic update " + t.Name + " --write-queues N`"
 }
 
 // sendToAnyGroup tries the broker groups, the healthiest first. While none has a master it keeps trying each in turn,

@@ -80,10 +80,8 @@ func (t Topic) AcceptingQueueCount(s QueueData) int32 {
 	permits := func(s QueueData) bool { return s.Config.GetPerm()&permWrite != 0 }
 	switch old := s.Config.GetGrace().GetWriteQueues(); {
 	case s.RefusesSends():
-	case permits(s) && s.Config.GetWriteQueues() > 0: // RocketMQ also takes a send to a queue that is only read
+	case permits(s): // RocketMQ also takes a send to a queue that is only read
 		return max(old, s.Config.GetWriteQueues(), s.Config.GetReadQueues())
-	case permits(s):
-		return old
 	case old > 0 && slices.ContainsFunc(t.QueueDatas, permits):
 		return old
 	}

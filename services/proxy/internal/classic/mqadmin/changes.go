@@ -85,6 +85,17 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 	return known.Check(name, value) // Config sync of release 3 does not check the value.
 }
 
+// changeTopicAttributes accepts the queue type BatchCQ for a topic that names no type, because an ordinary queue takes
+// the same batches. The value is not saved: to the storage it means queues in RocketMQ's format, which it cannot serve.
+func changeTopicAttributes(before, changes map[string]string) (map[string]string, error) {
+	const queueType = "queue.type"
+	if before[queueType] == "" && changes["+"+queueType] == "BatchCQ" {
+		changes = maps.Clone(changes)
+		delete(changes, "+"+queueType)
+	}
+	return changeAttributes(before, changes, rocketmq.TopicAttributes())
+}
+
 func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) {
 	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.RequiredField("topicFilterType")]
 	t := &config.Topic{
@@ -104,7 +115,7 @@ func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) 
 	return changeEachBroker(r, func(b *broker) error {
 		before, err := b.ConfigClient().Topics().Get(ctx, t.GetName())
 		if err = checkMayCreateOrUpdate(r, err, rights.Topic(t.GetName())); err == nil {
-			t.Attributes, err = changeAttributes(before.GetAttributes(), changes, rocketmq.TopicAttributes())
+			t.Attributes, err = changeTopicAttributes(before.GetAttributes(), changes)
 		}
 		if err == nil {
 			_, err = b.ConfigClient().Topics().Update(ctx, t, fields, true, config.Condition{Etag: before.GetEtag()})
@@ -251,8 +262,11 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 		return answer{}, r.Err
 	}
 	var table classic.OffsetTable
-	for b := range byBroker {
+	for b, data := range byBroker {
 		offsets, err := resetAtBroker(ctx, b, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
+		if data.Config.GetReadQueues()+data.Config.GetWriteQueues() == 0 { // There may be nothing to reset here.
+			err = ignoreNotFound(err)
+		}
 		if err != nil {
 			return answer{}, err
 		}
@@ -269,9 +283,6 @@ func resetAtBroker(
 ) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
 	offsets, err := b.ConfigClient().Offsets().Reset(ctx, req)
-	if errdefs.ClassOf(err) == errdefs.NotFound { // The topic has neither messages nor offsets here.
-		return nil, nil
-	}
 	for _, o := range offsets {
 		switch {
 		case force || err != nil:

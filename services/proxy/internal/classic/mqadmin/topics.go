@@ -29,7 +29,7 @@ func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) 
 	for _, b := range h.brokers {
 		brokers[b.Name] = r.BrokerData(ctx, b)
 	}
-	return classic.JSONAnswer(object{
+	return r.BrokerDataAnswer(object{
 		"brokerAddrTable": brokers, "clusterAddrTable": object{h.options.ClusterName: slices.Sorted(maps.Keys(brokers))},
 	})
 }
