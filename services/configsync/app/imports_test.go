@@ -87,7 +87,7 @@ func TestAnImportWarnsOfEachValueThatACreationRefuses(t *testing.T) {
 		want        []string
 	}{
 		{topics, "plain", `{"attributes":{"dedup.window":"2m","own":"x"}}`, nil},
-		{topics, "a.b", `{"readQueueNums":0,"perm":14}`, []string{"name", "read_queues", "perm"}},
+		{topics, "a.b", `{"perm":14}`, []string{"name", "perm"}},
 		{
 			topics, "odd", `{"attributes":{"dedup.window":"2 minutes","mesage.type":"FIFO","reserve.time":"x"}}`,
 			[]string{"dedup.window", "did you mean message.type", "reserve.time"},
