@@ -20,3 +20,22 @@ func TestSameRun(t *testing.T) {
 		t.Error("the id is unknown")
 	}
 }
+
+func TestMountsCountOnlyIfBothNamesHaveThem(t *testing.T) {
+	for _, c := range []struct {
+		old, now string
+		same     bool
+	}{
+		{"b 8:1/5 mount=7", "b 8:1/5 mount=7", true},
+		{"b 8:1/5 mount=7", "b 8:1/5 mount=8", false},
+		{"b mount=7,9", "b mount=7,10", false},
+		{"b mount=7", "c mount=7", false},
+		{"b 8:1/5", "b 8:1/5 mount=8", true},
+		{"b 8:1/5 mount=7", "b 8:1/5", true},
+		{"b mount=7", "b 8:1/5 mount=7", true},
+	} {
+		if identity.SameRun(c.old, c.now) != c.same {
+			t.Errorf("%+v", c)
+		}
+	}
+}

@@ -215,6 +215,9 @@ func (f *File) Reserve() error {
 	if err := f.file.Allocate(f.size); err != nil {
 		return fmt.Errorf("reserve file: %w", err)
 	}
+	if !f.file.InPlace() { // The reservation may have shown it.
+		f.repairs.inPlace.Store(false)
+	}
 	f.reserved.Store(true)
 	return nil
 }

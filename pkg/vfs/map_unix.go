@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"unsafe"
@@ -20,6 +21,9 @@ func (o *osFile) Map(size int64, write bool) (Mapping, error) {
 		m.mem, err = mmap(fd, size, write)
 		return err
 	})
+	if errors.Is(err, unix.ENODEV) {
+		return nil, errUnsupported.WithMsg("the file system cannot map a file into memory").With("file", m.name).Wrap(err)
+	}
 	if err != nil {
 		return nil, err
 	}

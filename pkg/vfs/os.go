@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -9,8 +10,11 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // openFlags are the flags that OpenFile takes.
@@ -18,6 +22,9 @@ const openFlags = os.O_RDONLY | os.O_WRONLY | os.O_RDWR | os.O_CREATE | os.O_EXC
 
 // syncWait is how long the sync of a folder waits for a descriptor.
 const syncWait = 10 * time.Second
+
+var errUnsupported = errdefs.New(errdefs.FailedPrecondition, "SYSTEM_UNSUPPORTED", "the system lacks a feature").
+	WithRemedy("use Linux 3.15 or newer, and keep the data on ext4, XFS or btrfs")
 
 // OS returns the file system of the machine.
 func OS() FS { return osFS{} }
@@ -74,6 +81,9 @@ func (o osFS) readDir(dir string, describesFiles bool) ([]Info, error) {
 	}
 	infos := make([]Info, 0, len(entries))
 	for _, e := range entries {
+		if e.IsDir() && e.Name() == "lost+found" { // Any directory may be the top of a volume, and only root may enter it.
+			continue
+		}
 		if !describesFiles && e.Type().IsRegular() {
 			infos = append(infos, Info{Name: e.Name()})
 			continue
@@ -147,6 +157,9 @@ func lock(name string, flag int, exclusive bool) (io.Closer, error) {
 	case isLockConflict(err):
 		err = ErrLocked.With("file", name).
 			WithRemedy("stop the process that uses the folder, which `fuser %s` names, or choose another folder", name)
+	case errors.Is(err, syscall.EINVAL), errors.Is(err, syscall.ENOLCK), errors.Is(err, errors.ErrUnsupported):
+		err = errUnsupported.WithMsg("the kernel or the file system cannot lock a file (F_OFD_SETLK)").
+			With("file", name).Wrap(err)
 	default:
 		err = classify(name, &fs.PathError{Op: "lock", Path: name, Err: err})
 	}
@@ -188,6 +201,9 @@ type osFile struct {
 	mu sync.RWMutex // held for reading while fd is used, for writing by Close
 	fd int          // -1 once closed
 
+	// lacksReservation says that Allocate could only set the length.
+	lacksReservation atomic.Bool
+
 	cacheReader // has the state of ReadAt
 }
 
@@ -205,6 +221,34 @@ func (o *osFile) Size() (int64, error) {
 }
 
 func (o *osFile) Truncate(size int64) error { return classify(o.f.Name(), o.f.Truncate(size)) }
+
+// extendWithoutReservation is Allocate where blocks cannot be reserved. To write zeros instead would hold up all sends
+// for seconds. The file is no longer InPlace, so a full disk fails a later write.
+func (o *osFile) extendWithoutReservation(size int64) error {
+	o.lacksReservation.Store(true)
+	if length, err := o.Size(); err != nil || length >= size {
+		return err
+	}
+	return o.Truncate(size)
+}
+
+// zeroByWriting is Zero without the kernel's help. It writes only where the file has other bytes, so holes stay holes.
+func (o *osFile) zeroByWriting(off, n int64) error {
+	if off < 0 || n < 0 {
+		return &fs.PathError{Op: "zero", Path: o.f.Name(), Err: syscall.EINVAL}
+	}
+	const step = 256 << 10
+	length, err := o.Size()
+	found, zeros := make([]byte, min(n, step)), make([]byte, min(n, step))
+	end := min(off+n, length)
+	for end = min(end, DataEnd(o, end)); err == nil && off < end; off += step {
+		size := min(step, end-off)
+		if _, err = o.ReadAt(found[:size], off); err == nil && !bytes.Equal(found[:size], zeros[:size]) {
+			_, err = o.WriteAt(zeros[:size], off)
+		}
+	}
+	return err
+}
 
 func (o *osFile) Close() error {
 	o.mu.Lock()

@@ -55,11 +55,19 @@ func (o *osFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 }
 
 func (o *osFile) Allocate(size int64) error {
-	return o.do("fallocate", func(fd int) error { return allocate(fd, size) })
+	err := o.do("fallocate", func(fd int) error { return allocate(fd, size) })
+	if errors.Is(err, errors.ErrUnsupported) {
+		return o.extendWithoutReservation(size)
+	}
+	return err
 }
 
 func (o *osFile) Zero(off, n int64) error {
-	return o.do("zero", func(fd int) error { return zero(fd, off, n) })
+	err := o.do("zero", func(fd int) error { return zero(fd, off, n) })
+	if errors.Is(err, errors.ErrUnsupported) {
+		return o.zeroByWriting(off, n)
+	}
+	return err
 }
 
 func (o *osFile) Sync() error { return o.do("fdatasync", unix.Fdatasync) }
@@ -67,7 +75,7 @@ func (o *osFile) Sync() error { return o.do("fdatasync", unix.Fdatasync) }
 // InPlace knows the file systems that overwrite in place. What lies below an overlay or a network is not known.
 func (o *osFile) InPlace() bool {
 	var st unix.Statfs_t
-	if err := o.do("fstatfs", func(fd int) error { return unix.Fstatfs(fd, &st) }); err != nil {
+	if o.lacksReservation.Load() || o.do("fstatfs", func(fd int) error { return unix.Fstatfs(fd, &st) }) != nil {
 		return false
 	}
 	switch uint32(st.Type) {

@@ -2,11 +2,7 @@
 
 package vfs
 
-import (
-	"bytes"
-	"io/fs"
-	"syscall"
-)
+import "bytes"
 
 // Run is empty, because only Linux says whether the page cache has survived.
 func Run(string) string { return "" }
@@ -39,32 +35,11 @@ func (o *osFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return o.WriteAt(bytes.Join(bufs, nil), off)
 }
 
-// Allocate only sets the length. A full disk then fails a later write, because no file is InPlace.
-func (o *osFile) Allocate(size int64) error {
-	if length, err := o.Size(); err != nil || length >= size {
-		return err
-	}
-	return o.Truncate(size)
-}
+func (o *osFile) Allocate(size int64) error { return o.extendWithoutReservation(size) }
 
 func (o *osFile) InPlace() bool { return false }
 
-// Zero writes only where the file has other bytes, so that holes stay holes.
-func (o *osFile) Zero(off, n int64) error {
-	if off < 0 || n < 0 {
-		return &fs.PathError{Op: "zero", Path: o.f.Name(), Err: syscall.EINVAL}
-	}
-	const step = 256 << 10
-	length, err := o.Size()
-	found, zeros := make([]byte, step), make([]byte, step)
-	for end := min(off+n, length); err == nil && off < end; off += step {
-		size := min(step, end-off)
-		if _, err = o.ReadAt(found[:size], off); err == nil && !bytes.Equal(found[:size], zeros[:size]) {
-			_, err = o.WriteAt(zeros[:size], off)
-		}
-	}
-	return err
-}
+func (o *osFile) Zero(off, n int64) error { return o.zeroByWriting(off, n) }
 
 func (o *osFile) Sync() error { return classify(o.f.Name(), o.f.Sync()) }
 

@@ -13,10 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	maxVec    = 1024      // IOV_MAX
-	zeroChunk = 256 << 10 // bytes per write where the file system cannot zero a range itself
-)
+const maxVec = 1024 // IOV_MAX
 
 // pwritev writes bufs at off, in groups of maxVec, going on after short writes.
 func pwritev(fd int, bufs [][]byte, off int64) (int, error) {
@@ -86,44 +83,21 @@ func pwriteAll(fd int, p []byte, off int64) (int, error) {
 	return total, nil
 }
 
-// allocate reserves [0, size). A file system without fallocate gets zeros written into the holes and after the end.
+// allocate reserves [0, size).
 func allocate(fd int, size int64) error {
-	length, err := fileLength(fd)
-	if err != nil || size <= 0 {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || size <= 0 {
 		return err
 	}
-	err = unix.Fallocate(fd, 0, 0, size)
-	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
-		err = fillHoles(fd, min(size, length))
-		if err == nil && size > length {
-			err = writeZeros(fd, length, size-length)
-		}
+	err := unix.Fallocate(fd, 0, 0, size)
+	if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
+		return err
 	}
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		return errors.Join(err, unix.Ftruncate(fd, length)) // gives back what did fit
+	const blockSize = 512
+	if st.Size >= size && st.Blocks*blockSize >= st.Size { // XFS demands free space even for a range that has its blocks.
+		return nil
 	}
-	return err
-}
-
-func fillHoles(fd int, size int64) error {
-	for at := int64(0); at < size; {
-		from, err := unix.Seek(fd, at, unix.SEEK_HOLE)
-		if err != nil || from >= size {
-			return err
-		}
-		to, err := unix.Seek(fd, from, unix.SEEK_DATA)
-		if errors.Is(err, unix.ENXIO) {
-			to, err = size, nil
-		}
-		if err != nil {
-			return err
-		}
-		at = min(to, size)
-		if err := writeZeros(fd, from, at-from); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(err, unix.Ftruncate(fd, st.Size)) // It gives back what did fit.
 }
 
 // DataEnd returns a position from which on the first size bytes of f are zeros: holes, or blocks that are reserved and
@@ -161,24 +135,7 @@ func zero(fd int, off, n int64) error {
 	if n <= 0 {
 		return nil
 	}
-	err = unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n)
-	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
-		return writeZeros(fd, off, n)
-	}
-	return err
-}
-
-func writeZeros(fd int, off, n int64) error {
-	zeros := make([]byte, min(n, zeroChunk))
-	for n > 0 {
-		m, err := pwriteAll(fd, zeros[:min(n, int64(len(zeros)))], off)
-		if err != nil {
-			return err
-		}
-		off += int64(m)
-		n -= int64(m)
-	}
-	return nil
+	return unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n)
 }
 
 // populate makes the pages of [off, off+n) present and writable.

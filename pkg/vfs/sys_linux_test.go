@@ -4,6 +4,7 @@ package vfs
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,39 +12,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestWithoutFallocate covers what a file system without fallocate gets. The file is one in memory, where each page that was
-// written has its block; other file systems may keep zeros as holes.
+// TestWithoutFallocate covers what a file system without fallocate gets. The file is one in memory, where only the pages
+// that were written have blocks.
 func TestWithoutFallocate(t *testing.T) {
+	const size = 1 << 30
 	memory, err := unix.MemfdCreate("a", unix.MFD_CLOEXEC)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := os.NewFile(uintptr(memory), "a")
+	f := &osFile{f: os.NewFile(uintptr(memory), "a"), fd: memory}
 	defer f.Close()
-	fd := int(f.Fd())
-	want := make([]byte, 3<<20)
-	for _, at := range []int{0, 1 << 20, 3<<20 - 4096} {
-		copy(want[at:], bytes.Repeat([]byte{5}, 4096))
-		if _, err := f.WriteAt(want[at:at+4096], int64(at)); err != nil {
-			t.Fatal(err)
-		}
+	err = f.extendWithoutReservation(size)
+	if length, _ := f.Size(); err != nil || length != size || f.InPlace() || blocks(t, memory) > 0 {
+		t.Fatalf("%v: the length is %d, of which %d bytes are written", err, length, blocks(t, memory))
 	}
-	if err := fillHoles(fd, 2<<20); err != nil {
-		t.Fatal(err)
+	_, written := f.WriteAt([]byte("kept, gone"), 4090)
+	zeroed := f.zeroByWriting(4094, size)
+	got := make([]byte, 10)
+	_, err = f.ReadAt(got, 4090)
+	if err = errors.Join(written, zeroed, err); err != nil || !bytes.Equal(got, []byte("kept\x00\x00\x00\x00\x00\x00")) {
+		t.Errorf("%q, %v", got, err)
 	}
-	if got := blocks(t, fd); got < 2<<20 {
-		t.Errorf("%d bytes reserved", got)
-	}
-	if err := fillHoles(fd, 3<<20); err != nil {
-		t.Fatal(err)
-	}
-	if err := writeZeros(fd, 1<<20, 700<<10); err != nil {
-		t.Fatal(err)
-	}
-	clear(want[1<<20 : 1<<20+700<<10])
-	got := make([]byte, 3<<20)
-	if _, err := f.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("other bytes: %v", err)
+	if n := blocks(t, memory); n > 4<<20 {
+		t.Errorf("%d bytes of zeros were written", n)
 	}
 }
 

@@ -45,7 +45,7 @@ type FS interface {
 	// OpenFile opens name as os.OpenFile does (flags O_RDONLY, O_RDWR, O_CREATE, O_EXCL, O_TRUNC), and Brief.
 	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 	MkdirAll(dir string, perm fs.FileMode) error
-	// ReadDir lists dir in the order of the names.
+	// ReadDir lists dir in the order of the names. OS leaves a directory lost+found out.
 	ReadDir(dir string) ([]Info, error)
 	Stat(name string) (Info, error)
 	// Rename replaces newName; it is durable only after SyncDir of both directories.
@@ -88,7 +88,8 @@ type File interface {
 	// Truncate sets the length; what is new reads as zeros and is not reserved.
 	Truncate(size int64) error
 	// Allocate reserves blocks for bytes [0, size) and raises the length to size where it is smaller; bytes that exist
-	// stay. ErrNoSpace, and nothing reserved for good, when they do not fit.
+	// stay. ErrNoSpace, and nothing reserved for good, when they do not fit. Where blocks cannot be reserved, it only
+	// raises the length, and the file is no longer InPlace.
 	Allocate(size int64) error
 	// Zero makes bytes [off, off+n) read as zeros while their blocks stay reserved.
 	Zero(off, n int64) error

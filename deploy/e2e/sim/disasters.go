@@ -39,6 +39,7 @@ func disasters() []disaster {
 		{"restore", func(r *run) bool { return r.world.Archive && r.Layout.Groups == 1 }, (*episode).restoreGroup},
 		{"unfence", hasStandby, (*episode).giveStandbyUp},
 		{"empty-bucket", (*run).hasArchivedPast, (*episode).emptyBucket},
+		{"remount", func(r *run) bool { return r.Layout.Failover && !r.Layout.Witness }, (*episode).remountHolder},
 		{"drill", hasStandby, (*episode).runDrill},
 	}
 }

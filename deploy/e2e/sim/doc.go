@@ -241,6 +241,8 @@
 //   - `drill` (needs a standby): The standby is promoted in a drill, with all links intact.
 //   - `clone` (needs failover): A copy of a slave, the master or the standby boots. Then other members fail, and at
 //     last the master.
+//   - `remount` (needs failover without a witness): A node loses its unflushed messages by a new mount, without a
+//     reboot. It returns with the nodes that are behind, while the other nodes with those messages are away.
 //   - `clock`* (needs a standby or an odd seed): The clock of a slave or the standby jumps by 6 or 600 days. Such a
 //     slave later becomes the master.
 //   - `no-archive` (needs an archived range): A node without `archive.url` is the master while consumers ask for

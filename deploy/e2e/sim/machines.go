@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 // cloneMachine boots a copy of a replica beside the original. The copy excuses nothing. Then the machines fail in the
@@ -44,6 +45,32 @@ func (e *episode) cloneMachine(ctx context.Context, g *world.Group) error {
 	}
 	e.awaitPuts()
 	time.Sleep(noticeTime)
+	return nil
+}
+
+// remountHolder lets one of the nodes that have the newest messages lose them by a new mount of its file system. The
+// others that have them are away, while it returns together with the nodes that are behind. The group must wait.
+func (e *episode) remountHolder(_ context.Context, g *world.Group) error {
+	master := e.now.viewOf(g).master
+	slaves := without(g.Nodes, master)
+	holders := append(slices.Clone(slaves[:e.Layout.Required]), master)
+	victim := pick(e.dice, holders)
+	var returning []*harm
+	for _, behind := range slaves[e.Layout.Required:] {
+		returning = append(returning, e.killAll(behind))
+	}
+	e.awaitPuts()
+	time.Sleep(lookInterval)
+	remounted := e.begin(victim.Name+": its file system fails, and is mounted again", victim)
+	e.now.losePower(victim)
+	e.destroy(victim, e.started.Add(-flushTime), func() { remounted.heal = victim.Remount(memfs.OnlySynced) })
+	for _, m := range without(holders, victim) {
+		e.killAll(m)
+	}
+	for _, h := range append(returning, remounted) {
+		e.heal(h)
+	}
+	time.Sleep(2 * noticeTime)
 	return nil
 }
 

@@ -23,6 +23,7 @@ type Machine struct {
 
 	w       *World
 	boot    int
+	mount   int // counts how often its file systems were mounted anew within a boot
 	outages int // losses of power that are not over
 	// withoutArchive says that its configuration lacks the keys of the archive.
 	withoutArchive bool
@@ -127,6 +128,24 @@ func (m *Machine) PowerOff(keep memfs.Keep) (on func()) {
 		if m.outages--; m.outages == 0 {
 			m.Host.PowerOn()
 		}
+		for _, s := range m.Services {
+			s.release()
+		}
+	}
+}
+
+// Remount kills all processes, and leaves on the disks what keep says, as when their file systems shut down and are
+// mounted again without a reboot. The services start when start is called.
+func (m *Machine) Remount(keep memfs.Keep) (start func()) {
+	defer m.w.lock()()
+	m.mount++
+	for _, s := range m.Services {
+		s.holds++
+		s.end()
+		s.disk = s.disk.CrashClone(keep)
+	}
+	return func() {
+		defer m.w.lock()()
 		for _, s := range m.Services {
 			s.release()
 		}

@@ -97,7 +97,7 @@ func (s *Service) start(ctx context.Context) *process {
 	s.process = p
 	p.goroutines.SetClock(int64(m.clockError.Seconds()))
 	s.disk.SetHook(p.beforeDisk)
-	bootID := fmt.Sprint(m.Name, "-boot-", m.boot)
+	bootID := fmt.Sprint(m.Name, "-boot-", m.boot, " mount=", m.mount)
 	machine := service.Machine{
 		Network: network.New(processSockets{aliased{p.sockets, m.alias, m.Host.Addr}, p}), FS: s.disk,
 		BootID:    func(string) string { return bootID },

@@ -226,7 +226,13 @@ func (l *Log) begin() error {
 		}
 		l.setTail(f)
 	}
-	return l.tail.Reserve()
+	err := l.tail.Reserve()
+	if err == nil && !l.tail.InPlace() && !l.loggedNoReservation {
+		l.loggedNoReservation = true
+		l.o.Log.Info("the file system guarantees no space for log files, because it copies on write or lacks fallocate; " +
+			"sends then cost more, and a full disk can stop them within a file")
+	}
+	return err
 }
 
 func (l *Log) setTail(f *mappedfile.File) {

@@ -48,16 +48,18 @@ type Log struct {
 	flushMu sync.Mutex // one flush or truncation at a time
 	kept    *Kept      // by Rollback, for the truncation that follows; guarded by flushMu
 
-	mu         sync.Mutex       // the append lock
-	end        int64            // log offset after the last byte
-	tail       *mappedfile.File // the file that holds end; nil until it is needed
-	asked      bool             // the successor of tail was asked for
-	pages      mappedfile.Pages // of tail
-	lastStamp  int64            // store timestamp of the last record, ms; 0: not known
-	pieces     [][]byte         // of the write under way, reused
-	abort      bool             // the abort file is there
-	unqueued   int64            // from this log offset on queues lack messages; -1: they hold all
-	writeLimit int64            // nothing is written at or behind it, as the checkpoint file says
+	mu   sync.Mutex       // the append lock
+	end  int64            // log offset after the last byte
+	tail *mappedfile.File // the file that holds end; nil until it is needed
+	// loggedNoReservation says that the log has reported a file that is not written in place.
+	loggedNoReservation bool
+	asked               bool             // the successor of tail was asked for
+	pages               mappedfile.Pages // of tail
+	lastStamp           int64            // store timestamp of the last record, ms; 0: not known
+	pieces              [][]byte         // of the write under way, reused
+	abort               bool             // the abort file is there
+	unqueued            int64            // from this log offset on queues lack messages; -1: they hold all
+	writeLimit          int64            // nothing is written at or behind it, as the checkpoint file says
 
 	makeMu sync.Mutex // one file is made at a time
 	made   int64      // start of a file that was made ahead and not used yet, or -1
