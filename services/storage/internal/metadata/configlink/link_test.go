@@ -118,6 +118,9 @@ func TestWhatProbesShow(t *testing.T) {
 		"it leads an old epoch": {
 			func(r *rig) { r.status.Epoch = 1 }, configlink.ReasonNotLeading, epoch.SyncDown, 20 * time.Second,
 		},
+		"its disk hangs": {
+			func(r *rig) { r.status.Reason = "DISK_STALLED" }, configlink.ReasonUnfit, epoch.SyncDown, 20 * time.Second,
+		},
 		"it is another group's": {
 			func(r *rig) { r.status.BrokerName = "b" }, configlink.ReasonUnfit, epoch.SyncDown, 20 * time.Second,
 		},

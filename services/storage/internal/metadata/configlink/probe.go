@@ -58,20 +58,20 @@ func (o Options) interpretProbe(
 	if own {
 		f.versions, f.leadsWithoutFollower = tableversion.FromStatus(st), st.GetUnfollowed()
 	}
-	unfit := ""
+	unfit, stalled := "", own && st.GetReason() == epoch.ReasonDiskStalled
 	switch reason := st.GetReason(); {
 	case f.hasFixedRole:
 	case !ours:
 		unfit = fmt.Sprintf("it belongs to %s of cluster %s: correct configsync.address",
 			st.GetBrokerName(), st.GetCluster())
-	case own && (reason == "STORAGE_UNREACHABLE" || reason == "OTHER_STORAGE" || reason == "STARTING"):
+	case stalled, own && (reason == "STORAGE_UNREACHABLE" || reason == "OTHER_STORAGE" || reason == "STARTING"):
 		unfit = reason + ": " + st.GetRemedy()
 	default:
 		unfit = broken
 	}
 	f.nodeState = epoch.ConfigSyncProbe{
 		Answered: true, ProcessID: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
-		ServesConsumers: f.hasFixedRole || ours && st.GetOpen() && st.GetEpoch() == role.WritableEpoch,
+		ServesConsumers: f.hasFixedRole || ours && !stalled && st.GetOpen() && st.GetEpoch() == role.WritableEpoch,
 		FollowsLeader:   ours && follows, Tables: tables,
 	}
 	switch r := &f.health; {
