@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -30,6 +29,8 @@ type TLSSection struct {
 	RequireClientCert bool   `yaml:"requireClientCert"`
 	// Mode is TLSRequire, TLSAccept or TLSDial; empty: TLSRequire.
 	Mode string `yaml:"mode"`
+
+	calledAt string // has the addresses of CalledAt, with spaces between them
 }
 
 // The modes of a node with TLS files, in the order in which a running cluster goes through them.
@@ -52,7 +53,10 @@ func (s TLSSection) TLS() TLS {
 }
 
 func (s TLSSection) files() TLS {
-	return TLS{CertFile: s.CertFile, KeyFile: s.KeyFile, CAFile: s.CAFile, RequireClientCert: s.RequireClientCert}
+	return TLS{
+		CertFile: s.CertFile, KeyFile: s.KeyFile, CAFile: s.CAFile, RequireClientCert: s.RequireClientCert,
+		calledAt: s.calledAt,
+	}
 }
 
 // Configs reads the files for another protocol than gRPC. Each function returns the settings of its end for one
@@ -110,7 +114,7 @@ func (s TLSSection) Validate(address string) error {
 
 // checkCertificate checks the certificate in certFile against the CAs in caFile, where one is named, and against the host of the
 // address at which others call this node. Without a certFile there is nothing to check.
-// Expiry is not checked: certificates are renewed while a node runs.
+// Expiry is not checked: a node must start, so that its certificate can be renewed while it runs.
 func checkCertificate(certFile, caFile, address string) error {
 	if certFile == "" {
 		return nil
@@ -163,25 +167,9 @@ func verifyChain(chain []*x509.Certificate, caFile string) error {
 	if err != nil {
 		return err
 	}
-	roots, between := x509.NewCertPool(), x509.NewCertPool()
+	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(data)
-	for _, c := range chain[1:] {
-		between.AddCert(c)
-	}
-	now := time.Now()
-	if now.After(chain[0].NotAfter) {
-		now = chain[0].NotAfter
-	} else if now.Before(chain[0].NotBefore) {
-		now = chain[0].NotBefore
-	}
-	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		if _, err := chain[0].Verify(x509.VerifyOptions{
-			Roots: roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage},
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(verifyFor(chain, roots, x509.ExtKeyUsageServerAuth), verifyFor(chain, roots, x509.ExtKeyUsageClientAuth))
 }
 
 func hostNames(c *x509.Certificate) string {

@@ -8,6 +8,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"log/slog"
 	"math/big"
 	"net"
 	"os"
@@ -153,4 +154,55 @@ func keyFile(t *testing.T, i *issuer) string {
 		t.Fatal(err)
 	}
 	return name
+}
+
+func TestARenewalIsCheckedLikeAStart(t *testing.T) {
+	leaf := func(change func(*x509.Certificate)) *x509.Certificate {
+		c := &x509.Certificate{DNSNames: []string{"node0"}}
+		change(c)
+		return c
+	}
+	validFrom := func(from time.Duration) func(*x509.Certificate) {
+		return func(c *x509.Certificate) {
+			c.NotBefore, c.NotAfter = time.Now().Add(from), time.Now().Add(from+time.Minute)
+		}
+	}
+	only := func(usage x509.ExtKeyUsage) func(*x509.Certificate) {
+		return func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{usage} }
+	}
+	ours, theirs, same := issue(t, ca("ours"), nil), issue(t, ca("theirs"), nil), func(*x509.Certificate) {}
+	for name, c := range map[string]struct {
+		renewed   *issuer
+		refusedBy string
+	}{
+		"a good one":       {issue(t, leaf(same), ours), ""},
+		"only for servers": {issue(t, leaf(only(x509.ExtKeyUsageServerAuth)), ours), "node client"},
+		"only for clients": {issue(t, leaf(only(x509.ExtKeyUsageClientAuth)), ours), "node server"},
+		"expired":          {issue(t, leaf(validFrom(-10*time.Minute)), ours), "node server client"},
+		"not yet valid":    {issue(t, leaf(validFrom(10*time.Minute)), ours), "node server client"},
+		"without the host": {issue(t, leaf(func(c *x509.Certificate) { c.DNSNames = nil }), ours), "node"},
+		"of another CA":    {issue(t, leaf(same), theirs), "node client"},
+	} {
+		for _, end := range []string{"node", "server", "client"} {
+			working := issue(t, leaf(same), ours)
+			s := TLSSection{CertFile: file(t, working), KeyFile: keyFile(t, working), CAFile: file(t, ours)}
+			if end == "node" {
+				s = s.CalledAt("node0:10911")
+			}
+			accept, connect, err := s.Configs(slog.New(slog.DiscardHandler))
+			check, failure := s.TLS().Watch(end != "client")
+			err = errors.Join(err, failure,
+				os.Rename(file(t, c.renewed), s.CertFile), os.Rename(keyFile(t, c.renewed), s.KeyFile))
+			if err != nil {
+				t.Fatal(err)
+			}
+			inUse, refuses := accept(), strings.Contains(c.refusedBy, end)
+			if end == "client" {
+				inUse = connect()
+			}
+			if keeps := inUse.Certificates[0].Leaf.Equal(working.cert); keeps != refuses || (check() != nil) != refuses {
+				t.Errorf("%s, at a %s: the working one stays: %t; the report is %v", name, end, keeps, check())
+			}
+		}
+	}
 }

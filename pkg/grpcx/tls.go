@@ -25,7 +25,8 @@ import (
 var ErrTLSFiles = errdefs.New(errdefs.InvalidArgument, "TLS_FILES", "the TLS files cannot be used")
 
 // TLS names the files of one end. The zero value is plain text. The files are read again when they change, at the next
-// handshake; open connections stay.
+// handshake; open connections stay. Files that are unusable, or have an expired certificate, leave the last good ones
+// in use.
 type TLS struct {
 	// CertFile and KeyFile are this end's PEM certificate chain and key: a server must have them, a client may.
 	CertFile string `yaml:"certFile"`
@@ -39,7 +40,8 @@ type TLS struct {
 	// Enable makes a client speak TLS although no file is named.
 	Enable bool `yaml:"enable"`
 
-	takesPlain, dialsPlain bool // from TLSSection.Mode
+	takesPlain, dialsPlain bool   // from TLSSection.Mode
+	calledAt               string // from TLSSection.CalledAt
 }
 
 // Enabled reports whether this end speaks TLS.
@@ -89,7 +91,7 @@ type keyring struct {
 	creds  credentials.TransportCredentials // made of config
 	seen   stamps                           // of the files when they were read last
 	fresh  bool                             // they were then too young for seen to be reliable
-	faulty bool                             // they could not be used then
+	fault  error                            // why they could not be used then, or nil
 }
 
 // openKeyring reads the files; files that do not match are an error here, later they are reported and the old ones kept.
@@ -103,13 +105,16 @@ func openKeyring(files TLS, server bool, log *slog.Logger, m *instruments) (*key
 		k.config, err = k.load()
 	}
 	if err != nil {
-		return nil, k.fault(err)
+		return nil, k.unusable(err)
 	}
 	k.creds, k.seen, k.fresh = credentials.NewTLS(k.config), seen, fresh
 	return k, nil
 }
 
-func (k *keyring) fault(err error) error {
+func (k *keyring) unusable(err error) error {
+	if errdefs.As(err) != nil {
+		return err
+	}
 	e := ErrTLSFiles.Wrap(err).WithRemedy("name a certificate, its own key and a CA, all PEM and readable by this user")
 	for i, name := range k.files.files() {
 		if name != "" {
@@ -142,7 +147,7 @@ func (k *keyring) load() (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		if pair.Leaf != nil && time.Now().After(pair.Leaf.NotAfter) {
+		if isStart := k.config == nil; isStart && pair.Leaf != nil && time.Now().After(pair.Leaf.NotAfter) {
 			k.log.Warn("tls certificate has expired", slog.String("cert_file", k.files.CertFile),
 				slog.Time("not_after", pair.Leaf.NotAfter))
 		}
@@ -177,23 +182,26 @@ func (k *keyring) current() credentials.TransportCredentials {
 	defer k.mu.Unlock()
 	seen, fresh, err := k.stamps()
 	same := seen.equal(k.seen)
-	if err == nil && same && !k.fresh && !k.faulty {
+	if err == nil && same && !k.fresh && k.fault == nil {
 		return k.creds
 	}
 	var c *tls.Config
 	if err == nil {
 		c, err = k.load()
 	}
+	if err == nil {
+		err = k.checkRenewal(c)
+	}
 	if err != nil {
-		if !k.faulty || !same {
+		if k.fault == nil || !same {
 			k.meters.tlsReloadFailed()
 			k.log.Error("tls files changed and cannot be used, keeping the last good ones",
-				slog.String("error", k.fault(err).Error()))
+				slog.String("error", k.unusable(err).Error()))
 		}
-		k.seen, k.fresh, k.faulty = seen, fresh, true
+		k.seen, k.fresh, k.fault = seen, fresh, k.unusable(err)
 		return k.creds
 	}
-	k.seen, k.fresh, k.faulty = seen, fresh, false
+	k.seen, k.fresh, k.fault = seen, fresh, nil
 	if !sameConfig(k.config, c) { // a file that was only touched keeps its session tickets
 		k.config, k.creds = c, credentials.NewTLS(c)
 		k.log.Info("tls files read again", slog.String("cert_file", k.files.CertFile))

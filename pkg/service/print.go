@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -79,7 +80,7 @@ func (s *settings) printFields(w io.Writer, fields []*field, indent string) erro
 			}
 			continue
 		}
-		text, err := yaml.MarshalWithOptions(plain(f.v), yaml.Flow(true))
+		text, err := yaml.MarshalWithOptions(withoutCredentials(f.name, plain(f.v)), yaml.Flow(true))
 		if err != nil {
 			return fmt.Errorf("write %s: %w", f.key, err)
 		}
@@ -95,6 +96,21 @@ func (s *settings) printFields(w io.Writer, fields []*field, indent string) erro
 		}
 	}
 	return nil
+}
+
+// These match what can be a secret in a URL: its user with the password, and some parameters of its query.
+var (
+	urlUser      = regexp.MustCompile(`^(\w+://)?[^/].*@`)
+	urlParameter = regexp.MustCompile(`(?i)([?&][^=&]*(?:key|token|secret|password|signature)[^=&]*=)[^&]*`)
+)
+
+// withoutCredentials hides the secrets in the value of a key that takes a URL.
+func withoutCredentials(key string, value any) any {
+	url, isText := value.(string)
+	if !isText || key != "endpoint" && key != "url" || strings.HasPrefix(url, "file://") {
+		return value
+	}
+	return urlParameter.ReplaceAllString(urlUser.ReplaceAllString(url, "${1}xxxxx@"), "${1}xxxxx")
 }
 
 // textWidth is the number of columns that -help and -print-config fill.

@@ -36,6 +36,7 @@ func scenes() map[string]scene {
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
 		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
 		"certificate": (*site).certificate, "standby": (*site).standby, "outage": (*site).outage,
+		"open-proxy": (*site).openProxy,
 	}
 }
 
@@ -241,7 +242,19 @@ func (s *site) certificate(ctx context.Context) []fault {
 	s.start(ctx)
 	return []fault{{"a certificate with 29 days left", func() {
 		must.Do(cluster.MakeCertificateUntil(c.Certificate(), time.Now().AddDate(0, 0, 29)))
-	}, []string{`TandemCertificateExpires tandem_program="broker"`}}}
+	}, []string{`TandemCertificateExpires tandem_program="broker"`}}, {"a renewal that has expired", func() {
+		must.Do(cluster.MakeCertificateUntil(c.Certificate(), time.Now().Add(-time.Minute)))
+	}, []string{`TandemCertificateUnusable tandem_program="broker"`}}}
+}
+
+func (s *site) openProxy(ctx context.Context) []fault {
+	c := s.group(cluster.Services, 1)
+	c.Nodes[0].Add(cluster.Proxy)
+	must.Do(c.Secure(cluster.Security{Rights: "enforce"}))
+	s.start(ctx)
+	return []fault{{"a proxy that only audits", func() {
+		must.Do(c.AddProxy(ctx, c.Nodes[0], "rights.mode=audit"))
+	}, []string{`TandemACLsNotEnforced tandem_program="proxy"`}}}
 }
 
 func (s *site) consumers(ctx context.Context) []fault {

@@ -481,6 +481,34 @@ groups:
             New connections fail once it has expired. `tandemctl status` names the certificate. Renew it in that file, or
             remove it if it is a CA that is no longer used.
 
+      - alert: TandemCertificateUnusable
+        expr: |
+          (max by (namespace, job, instance, file) (tandem_certificate_unusable) > 0)
+          * on (job, instance) group_left (tandem_program) tandem:node:info
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate in {{ $labels.file }} of {{ $labels.instance }} was renewed wrongly, or has expired."
+          runbook: >-
+            `tandemctl status` says why. Put a valid certificate and its key into the files. Do not restart the process
+            before that, because it may still use the previous certificate.
+
+      # ACLs
+
+      # A separate proxy does not know the name of its cluster, so processes are compared within their job.
+      - alert: TandemACLsNotEnforced
+        expr: |
+          (min by (namespace, job, instance) (tandem_rights_mode) < 2)
+          * on (job, instance) group_left (tandem_program) tandem:node:info
+          and on (namespace, job) (tandem_rights_mode == 2)
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} serves every caller, although other processes enforce ACLs."
+          runbook: >-
+            `tandemctl rights status` shows the mode of each process. Set `rights.mode: enforce` and `rights.keyFile`
+            there, and restart it. Give a cluster without ACLs a namespace or a Prometheus job of its own.
+
       # Ledgers
 
       - alert: TandemLedgerNoLeader

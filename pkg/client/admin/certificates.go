@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 )
 
-// examineCertificates adds one notice for each expiring certificate, with the processes that use it. Even an expired
-// one is no problem by itself: an operator who waits for a healthy cluster must be able to renew node after node.
+// examineCertificates adds a notice for each expiring certificate and a problem for each unusable one, with the
+// processes that use it.
 func (s *Status) examineCertificates() {
 	var found []diagnosis.Finding
 	users := map[diagnosis.Finding][]string{}
@@ -37,7 +37,8 @@ func (s *Status) examineCertificates() {
 		add(m.Addr, m.Status.GetExpiringCertificates())
 	}
 	for _, f := range found {
-		p := Problem{Code: f.Code, Address: users[f][0], Reason: f.Reason, Remedy: f.Remedy, Notice: true}
+		p := Problem{Code: f.Code, Address: users[f][0], Reason: f.Reason, Remedy: f.Remedy}
+		p.Notice = f.Code == diagnosis.ReasonCertificateExpires
 		if others := users[f][1:]; len(others) > 0 {
 			p.Reason += ", also at " + firstNames(others)
 		}

@@ -36,3 +36,12 @@ func TestASharedCertificateIsOneNotice(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnusableCertificateIsAProblem(t *testing.T) {
+	wrong := []*clusterv1.ExpiringCertificate{{File: "node.crt", Problem: "it is only for servers"}}
+	s := &Status{Proxies: []ProxyStatus{{Address: "p:1", Up: true, Report: &clusterv1.Proxy{ExpiringCertificates: wrong}}}}
+	s.examineCertificates()
+	if s.Healthy() || s.Problems[0].Code != "CERTIFICATE_UNUSABLE" || !strings.Contains(s.Problems[0].Reason, "servers") {
+		t.Errorf("%+v", s.Problems)
+	}
+}

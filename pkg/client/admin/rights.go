@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/human"
 )
 
 // ErrSeveralHomes says that it is not clear which broker group keeps the accounts.
@@ -167,6 +164,18 @@ func (c *Cluster) RightsStatus(ctx context.Context, further []string, withDenial
 		case "ACCESS_DENIED", "BAD_CREDENTIALS", "NO_CREDENTIALS": // another cluster key is a problem of one node
 			return nil, l.err
 		}
+	}
+	s.addLists(lists)
+	if err := c.askOthers(ctx, s, lists, further, withDenials); err != nil {
+		return nil, err
+	}
+	s.examine()
+	return s, nil
+}
+
+// addLists adds the processes that config sync nodes have listed.
+func (s *RightsStatus) addLists(lists []*processList) {
+	for _, l := range lists {
 		if l.self() != nil { // its own report is newer than those through others
 			s.add(l.self())
 		}
@@ -183,15 +192,6 @@ func (c *Cluster) RightsStatus(ctx context.Context, further []string, withDenial
 			s.add(p)
 		}
 	}
-	if err := c.askOthers(ctx, s, lists, further, withDenials); err != nil {
-		return nil, err
-	}
-	slices.SortFunc(s.Processes, func(a, b *config.ProcessRights) int {
-		return cmp.Or(cmp.Compare(cmp.Or(a.GetGroup(), "~"), cmp.Or(b.GetGroup(), "~")),
-			cmp.Compare(a.GetService(), b.GetService()), cmp.Compare(a.GetAddress(), b.GetAddress()))
-	})
-	s.examine()
-	return s, nil
 }
 
 func (s *RightsStatus) has(address string) bool {
@@ -265,81 +265,4 @@ func fillIn(ctx context.Context, r *config.Rights, p *config.ProcessRights, with
 	}
 	p.Status, p.Denials = said.GetStatus(), said.GetDenials()
 	return err
-}
-
-const modeOff = "off"
-
-func (s *RightsStatus) fault(code string, p *config.ProcessRights, reason, remedy string) {
-	s.Problems = append(s.Problems,
-		Problem{Code: code, Broker: p.GetGroup(), Address: p.GetAddress(), Reason: reason, Remedy: remedy})
-}
-
-// Healthy reports whether there are no problems but notices.
-func (s *RightsStatus) Healthy() bool { return (&Status{Problems: s.Problems}).Healthy() }
-
-func (s *RightsStatus) examine() {
-	var homes, ids []string
-	on, led := false, false
-	for _, p := range s.Processes {
-		st := p.GetStatus()
-		on, led = on || st != nil && st.GetMode() != modeOff, led || p.GetLeads()
-		if p.GetHome() {
-			homes = appendNew(homes, p.GetGroup())
-		}
-		if id := st.GetDocumentId(); id != "" {
-			ids = appendNew(ids, id)
-		}
-	}
-	for _, p := range s.Processes {
-		switch st := p.GetStatus(); {
-		case st == nil || !on:
-		case st.GetMode() == modeOff:
-			s.fault("RIGHTS_OFF", p, "rights are off here, and on elsewhere", "set rights.mode and rights.keyFile")
-		case st.GetProblem() != "":
-			s.fault("RIGHTS_OUT_OF_DATE", p, st.GetProblem(), "")
-		case !st.GetLoaded():
-			s.fault("RIGHTS_NOT_LOADED",
-				p, "it has not loaded the accounts", "start all config sync nodes of the home, with rights on")
-		case st.GetUnreadableAccounts() > 0:
-			s.fault("RIGHTS_UNREADABLE",
-				p, "no key opens the secrets of "+human.Plural(int(st.GetUnreadableAccounts()), "account"),
-				"put the cluster key that has sealed them back into rights.keyFile, as its last line")
-		}
-	}
-	switch {
-	case len(homes) > 1:
-		s.fault(ErrSeveralHomes.Reason,
-			nil, "several broker groups keep accounts: "+strings.Join(homes, ", "), ErrSeveralHomes.Remedy)
-	case len(homes) == 1 && !led:
-		s.fault("RIGHTS_NO_MASTER",
-			nil, fmt.Sprintf("no node of %s takes changes of accounts", homes[0]), "see `tandemctl status`")
-	}
-	if len(ids) > 1 {
-		s.fault("RIGHTS_OTHER_ID", nil, "the processes have accounts of different origins: "+strings.Join(ids, ", "),
-			"stop those that have the wrong ones, and remove their files tandem/rights and config/tandem/rights")
-	}
-}
-
-// examineRights adds what keeps nodes from having the cluster's accounts. In mode audit that is a notice: it refuses no
-// caller, and is expected while rights are switched on node by node.
-func (s *Status) examineRights() {
-	add := func(broker, addr string, st *authzv1.GuardStatus) {
-		if st.GetProblem() != "" {
-			s.Problems = append(s.Problems, Problem{
-				Broker: broker, Address: addr, Reason: st.GetProblem(), Remedy: "`tandemctl rights status` shows all processes",
-				Code: "RIGHTS_OUT_OF_DATE", Notice: st.GetMode() != "enforce",
-			})
-		}
-	}
-	for _, b := range s.Brokers {
-		for _, n := range b.Storages {
-			add(b.Name, n.Addr, n.Status.GetRights())
-		}
-		for _, n := range b.ConfigSyncs {
-			add(b.Name, n.Addr, n.Status.GetRights())
-		}
-	}
-	for _, m := range s.Ledger {
-		add("", m.Addr, m.Status.GetRights())
-	}
 }

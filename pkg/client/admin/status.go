@@ -121,10 +121,7 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 		s.Brokers[i].ConfigSyncs = askAll(ctx, c, &all, "config", slices.Sorted(slices.Values(b.ConfigSyncs)), configStatus)
 		s.Brokers[i].Name, describers = b.Name, append(describers, b.ConfigSyncs...)
 	}
-	reported := make([][]*clusterv1.Proxy, len(describers))
-	for i, addr := range describers {
-		all.Go(func() { reported[i] = c.askForReports(ctx, addr) })
-	}
+	reported := c.askAllForReports(ctx, &all, describers)
 	s.Ledger = askAll(ctx, c, &all, "ledger", c.o.Ledger, ledgerStatus)
 	all.Wait()
 	s.At = time.Now()
@@ -140,10 +137,7 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	if c.ownReport != nil {
 		reports = append(reports, c.ownReport())
 	}
-	reports = append(reports, slices.Concat(reported...)...)
-	for _, report := range newestReports(reports) {
-		s.Proxies = append(s.Proxies, proxyStatus(proto.CloneOf(report)))
-	}
+	s.Proxies = proxiesOf(append(reports, slices.Concat(reported...)...))
 	s.examineProxies()
 	s.examineSilentProxies(c.Layout().silentProxies)
 	c.examineTables(ctx, s, brokers)
@@ -163,15 +157,21 @@ func StatusOf(storages []diagnosis.Storage) *Status {
 }
 
 // StatusOf is the function StatusOf, and also reports what only the config sync nodes of a broker group know: topics
-// that are closed to sends, and a disk that hangs.
+// that are closed to sends, a disk that hangs, and how the processes check rights.
 func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *Status {
 	s := examineStorages(storages)
 	if brokers := c.Brokers(); len(brokers) == 1 && len(s.Brokers) == 1 && s.Healthy() {
 		var all sync.WaitGroup
 		nodes := askAll(ctx, c, &all, "config", brokers[0].ConfigSyncs, configStatus)
+		reported := c.askAllForReports(ctx, &all, brokers[0].ConfigSyncs)
 		all.Wait()
 		led := &Status{Brokers: []BrokerStatus{{Name: s.Brokers[0].Name, ConfigSyncs: nodes}}}
 		c.examineTables(ctx, led, brokers)
+		processes := &Status{Proxies: proxiesOf(slices.Concat(reported...)), Brokers: []BrokerStatus{
+			{Name: s.Brokers[0].Name, Storages: s.Brokers[0].Storages, ConfigSyncs: nodes},
+		}}
+		processes.examineRights()
+		s.Problems = append(s.Problems, processes.Problems...)
 		for _, n := range nodes { // a storage does not notice that the disk of its config sync node hangs
 			if diskFaults[n.Status.GetReason()] != "" {
 				led.examineConfigSync(&led.Brokers[0], n)
@@ -251,6 +251,22 @@ func askAll[S any](
 	return nodes
 }
 
+// askAllForReports begins to ask for the reports of the proxies. The lists are filled when all is done.
+func (c *Cluster) askAllForReports(ctx context.Context, all *sync.WaitGroup, addresses []string) [][]*clusterv1.Proxy {
+	reported := make([][]*clusterv1.Proxy, len(addresses))
+	for i, addr := range addresses {
+		all.Go(func() { reported[i] = c.askForReports(ctx, addr) })
+	}
+	return reported
+}
+
+func proxiesOf(reports []*clusterv1.Proxy) (proxies []ProxyStatus) {
+	for _, report := range newestReports(reports) {
+		proxies = append(proxies, proxyStatus(proto.CloneOf(report)))
+	}
+	return proxies
+}
+
 // askForReports returns the reports that a proxy or a config sync node has. Their contents get a patience of their own.
 func (c *Cluster) askForReports(ctx context.Context, addr string) []*clusterv1.Proxy {
 	var asking sync.WaitGroup
@@ -275,7 +291,7 @@ func (c *Cluster) storageStatus(ctx context.Context, conn *grpc.ClientConn) (*cl
 }
 
 func configStatus(ctx context.Context, conn *grpc.ClientConn) (*config.NodeStatus, error) {
-	return configsyncv1.NewConfigAdminServiceClient(conn).Status(ctx, &configsyncv1.StatusRequest{})
+	return configsyncv1.NewConfigAdminServiceClient(conn).Status(ctx, &configsyncv1.StatusRequest{WithProcesses: true})
 }
 
 func ledgerStatus(ctx context.Context, conn *grpc.ClientConn) (*ledger.NodeStatus, error) {

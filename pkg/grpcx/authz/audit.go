@@ -25,6 +25,7 @@ type line struct {
 	Resource string    `json:"resource,omitempty"`
 	Target   string    `json:"target,omitempty"`
 	Change   string    `json:"change,omitempty"`
+	Fields   string    `json:"fields,omitempty"` // what the request has set
 	Decision string    `json:"decision"`
 	// DryRun marks a call that only says what it would change.
 	DryRun bool `json:"dryRun,omitempty"`
@@ -149,6 +150,7 @@ func (a *auditLog) write(l line) {
 		{"resource", l.Resource},
 		{"target", l.Target},
 		{"change", l.Change},
+		{"fields", l.Fields},
 		{"decision", l.Decision},
 		{"reason", l.Reason},
 		{"rights_version", l.Version},
@@ -167,7 +169,9 @@ func (a *auditLog) write(l line) {
 	if err != nil {
 		level, attrs = slog.LevelWarn, append(attrs, slog.Any("audit_file_error", err))
 	}
-	a.log.LogAttrs(context.Background(), level, "audit", attrs...)
+	record := slog.NewRecord(time.Now(), level, "audit", 0)
+	record.AddAttrs(attrs...)
+	_ = a.log.Handler().Handle(context.Background(), record) // Unlike the logger, its handler ignores the log level.
 }
 
 func (a *auditLog) append(l *line) (written bool, err error) {

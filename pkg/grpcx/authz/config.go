@@ -55,7 +55,8 @@ func WithDocs(docs map[string]string) map[string]string {
 		"rights.file": "A file of accounts that `tandemctl rights export` has written. It is for a process that " +
 			"has no config sync node to get the accounts from.",
 		"rights.auditFile": "The file to which the audit log is appended, as lines of JSON. It records changes, " +
-			"administrative calls and denials. If it is empty, these lines go to the log of the process.",
+			"even without ACLs, and with ACLs also other administrative calls and denials. If it is empty, these " +
+			"lines go to the log of the process, whatever its level.",
 		"rights.allowPlainText": "If true, ACLs may be on without TLS on an address that other machines reach. " +
 			"Anyone who can read the network traffic can then read access tokens.",
 	}

@@ -83,7 +83,10 @@ func Open(o Options) (*Guard, error) {
 	}
 	if !g.On() {
 		g.state.Store(first)
-		return g, nil
+		if err := g.audit.open(o.Section.AuditFile); err != nil { // Earlier versions have started with such a setting.
+			o.Log.Warn("the audit log goes to this log", slog.Any("error", err))
+		}
+		return g, g.measureMode()
 	}
 	first.snapshot = rights.Compile(nil, first.keys)
 	g.state.Store(first)
@@ -96,11 +99,23 @@ func Open(o Options) (*Guard, error) {
 	return g, nil
 }
 
-func (g *Guard) measure() error {
+const meterName = "github.com/tandemlog/tandem/pkg/grpcx/authz"
+
+func (g *Guard) measureMode() error {
 	if g.o.Meters == nil {
 		return nil
 	}
-	set := instrument.New(g.o.Meters.Meter("github.com/tandemlog/tandem/pkg/grpcx/authz"))
+	set, mode := instrument.New(g.o.Meters.Meter(meterName)), slices.Index([]string{Off, Audit, Enforce}, g.Mode())
+	set.Gauge("tandem.rights.mode", "{mode}", "rights.mode: 0 for off, 1 for audit, and 2 for enforce.",
+		func() int64 { return int64(mode) })
+	return set.Err()
+}
+
+func (g *Guard) measure() error {
+	if err := g.measureMode(); err != nil || g.o.Meters == nil {
+		return err
+	}
+	set := instrument.New(g.o.Meters.Meter(meterName))
 	set.Totals("tandem.rights.denials", "{denial}", "Denials; in mode audit, those that there would have been.",
 		func(observe instrument.Observe) { observe(g.denials.total.Load()) })
 	set.Totals("tandem.rights.quota.delays", "{call}", "Calls that have waited for the quota of their account.",
@@ -125,7 +140,7 @@ func (g *Guard) Close() error {
 // Run follows the key file, ends overlaps of secrets, logs repeated denials and follows a rotation of the audit file,
 // until ctx ends.
 func (g *Guard) Run(ctx context.Context) error {
-	if g.Keys() == nil {
+	if g.Keys() == nil && g.o.Section.AuditFile == "" {
 		<-ctx.Done()
 		return nil
 	}
@@ -134,7 +149,9 @@ func (g *Guard) Run(ctx context.Context) error {
 	for {
 		select {
 		case now := <-tick.C:
-			g.reloadKeys()
+			if g.Keys() != nil {
+				g.reloadKeys()
+			}
 			g.endOverlaps(now)
 			g.audit.reopen()
 			g.logDenials(now, false)

@@ -206,6 +206,11 @@ func TestOff(t *testing.T) {
 	is(t, "a wrong secret", p.get(false, authz.Account("a", "b"), "orders"), nil)
 	_, err := authzv1.NewGuardServiceClient(p.dial(false, nil)).ListDenials(t.Context(), &authzv1.ListDenialsRequest{})
 	is(t, "a strict method", err, authz.ErrOff)
+	_, err = storagev1.NewStorageAdminServiceClient(p.dial(false, nil)).FlushNow(t.Context(), &storagev1.FlushNowRequest{})
+	is(t, "an admin call", err, nil)
+	if lines := p.lines(); len(lines) != 1 || lines[0]["method"] != storagev1.StorageAdminService_FlushNow_FullMethodName {
+		t.Errorf("the audit file: %v", lines)
+	}
 	p.WarnIfOpen(&net.TCPAddr{IP: net.IPv6loopback})
 	p.WarnIfOpen(&net.TCPAddr{IP: net.IPv6zero, Port: 10911})
 	if n := strings.Count(p.log.String(), "rights are off"); n != 1 || !strings.Contains(p.log.String(), "[::]:10911") {

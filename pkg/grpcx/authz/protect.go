@@ -28,12 +28,16 @@ var (
 		WithRemedy("report this as a bug")
 )
 
+// changesBySuper are the methods of the nodes that need a Super account and change something. The others only read.
+var changesBySuper = []string{"Import", "ChangeMembers", "GiveUpArchivedPast", "Repair"}
+
 // method is one method behind the guard.
 type method struct {
 	Right
 	g         *Guard
 	name      string
 	audited   bool
+	changes   bool // It is audited even where rights are off.
 	byRequest bool // a need names a field
 }
 
@@ -74,6 +78,8 @@ func (g *Guard) method(service, name string) (*method, error) {
 	var err error
 	m.Right, err = RightOf(desc)
 	m.audited = m.administers() || desc.Input().Fields().ByName("validate_only") != nil
+	m.changes = m.audited && (!m.Super || desc.Input().Fields().ByName("validate_only") != nil ||
+		slices.Contains(changesBySuper, name))
 	m.byRequest = slices.ContainsFunc(m.Needs, func(n Need) bool { return len(n.Path) > 0 })
 	return m, err
 }
@@ -147,6 +153,8 @@ func (m *method) unary(next grpc.MethodHandler) grpc.MethodHandler {
 		return func(any, context.Context, func(any) error, grpc.UnaryServerInterceptor) (any, error) {
 			return nil, grpcx.ToStatus(ErrOff)
 		}
+	case !m.g.On() && m.changes:
+		return m.onlyAuditUnary(next)
 	case !m.g.On():
 		return next
 	}
@@ -196,6 +204,9 @@ func (m *method) audit(c *Caller, account string, req any, err error) {
 	if msg, ok := req.(proto.Message); ok && ofAdminAPI(m.name) {
 		l.Target = targetOf(msg)
 	}
+	if msg, ok := req.(proto.Message); ok && m.changes && !m.Strict { // Changes of accounts get a line of their own.
+		l.Fields = fieldsOf(msg)
+	}
 	m.g.write(l)
 }
 
@@ -222,6 +233,8 @@ func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 	switch {
 	case !m.g.On() && m.Strict:
 		return func(any, grpc.ServerStream) error { return ErrOff }
+	case !m.g.On() && m.changes:
+		return m.onlyAuditStream(desc.Handler)
 	case !m.g.On():
 		return desc.Handler
 	}
@@ -259,7 +272,7 @@ type stream struct {
 	c          *Caller
 	ctx        context.Context //nolint:containedctx // a stream has one
 	oneRequest bool
-	request    any                   // the one request of an audited call, once it is read
+	request    any                   // the first request of an audited call, once it is read
 	passed     atomic.Bool           // a request has passed its checks
 	lost       atomic.Pointer[error] // why a change has ended the stream
 }
@@ -278,7 +291,7 @@ func (s *stream) RecvMsg(req any) error {
 	if lost := s.lost.Load(); lost != nil && err == nil {
 		return *lost
 	}
-	if err == nil && s.oneRequest && s.m.audited {
+	if err == nil && s.m.audited && s.request == nil {
 		s.request = req
 	}
 	if err == nil && s.m.byRequest {

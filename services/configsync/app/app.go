@@ -324,6 +324,9 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
 	admin.CheckLiteAllowed, admin.ProgressExporter, admin.Confirmer = a.upgradeGate.Check, a.groups, a.replica
+	if a.rights.On() {
+		admin.ListProcesses = func() *configsyncv1.ListProcessesResponse { return a.accounts.Processes(false) }
+	}
 	admin.MaxTopicQueues, admin.CheckRetention = int32(a.cfg.MaxTopicQueueNums), a.queues.CheckRetention
 	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpiredLiteOffsets,
 		a.groups.WithExpiriesPaused

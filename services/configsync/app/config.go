@@ -151,6 +151,7 @@ func (c *Config) checkTimes() error {
 // checkTLS checks that the files go together, and that the other nodes will take the certificate.
 func (c *Config) checkTLS() error {
 	if len(c.Peers)+len(c.Standby) > 1 {
+		c.TLS = c.TLS.CalledAt(c.Advertise)
 		return c.TLS.Validate(c.Advertise)
 	}
 	return c.TLS.Validate("")

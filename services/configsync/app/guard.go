@@ -104,7 +104,7 @@ func (a *app) openAccounts() error {
 }
 
 func (a *app) openCertificates() error {
-	a.certs = certwatch.Open(certwatch.FilesOf(a.cfg.TLS.TLS()),
+	a.certs = certwatch.Open(certwatch.FilesOfServer(a.cfg.TLS.TLS()),
 		certwatch.Files{CA: a.cfg.Master.TLSCAFile, NeverReloaded: true})
 	return a.certs.RegisterGauge(a.env.MeterProvider)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func (a *app) openCertificates() error {
-	a.certs = certwatch.Open(certwatch.FilesOf(a.cfg.TLS.TLS()))
+	a.certs = certwatch.Open(certwatch.FilesOfServer(a.cfg.TLS.TLS()))
 	return a.certs.RegisterGauge(a.env.MeterProvider)
 }
 

@@ -266,5 +266,6 @@ func (c *Config) checkTLS() error {
 	if len(c.members) > 1 {
 		own = c.members[raft.NodeID(c.SelfID)]
 	}
+	c.TLS = c.TLS.CalledAt(own)
 	return c.TLS.Validate(own)
 }

@@ -11,7 +11,7 @@ import (
 
 // watchCertificates has the announcer report the certificates of the clients' port and of the calls to the nodes.
 func watchCertificates(c *Config, env *service.Env, announcer *peers.Announcer) service.Actor {
-	certs := certwatch.Open(certwatch.FilesOf(c.TLS.TLS()), certwatch.FilesOf(c.BrokerTLS.tls()))
+	certs := certwatch.Open(certwatch.FilesOfServer(c.TLS.TLS()), certwatch.FilesOfClient(c.BrokerTLS.tls()))
 	if err := certs.RegisterGauge(env.MeterProvider); err != nil {
 		env.Logger.Error("metric not registered", slog.Any("error", err))
 	}

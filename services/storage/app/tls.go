@@ -35,6 +35,9 @@ func (c *Config) checkTLS() error {
 		if err := c.TLS.Validate(c.HAAdvertise); err != nil {
 			return err
 		}
+		c.TLS = c.TLS.CalledAt(c.Advertise, c.HAAdvertise)
+	default:
+		c.TLS = c.TLS.CalledAt(c.Advertise)
 	}
 	return c.TLS.Validate(c.Advertise)
 }

@@ -32,7 +32,10 @@ type ExpiringCertificate struct {
 	Subject   string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// The process reads this file only when it starts.
-	NeedsRestart  bool `protobuf:"varint,4,opt,name=needs_restart,json=needsRestart,proto3" json:"needs_restart,omitempty"`
+	NeedsRestart bool `protobuf:"varint,4,opt,name=needs_restart,json=needsRestart,proto3" json:"needs_restart,omitempty"`
+	// Why the file is of no use: it was renewed wrongly, or new connections fail because it has expired. A file with a
+	// problem is reported however late its certificate expires.
+	Problem       string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -95,17 +98,25 @@ func (x *ExpiringCertificate) GetNeedsRestart() bool {
 	return false
 }
 
+func (x *ExpiringCertificate) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 var File_tandem_cluster_v1_certificate_proto protoreflect.FileDescriptor
 
 const file_tandem_cluster_v1_certificate_proto_rawDesc = "" +
 	"\n" +
-	"#tandem/cluster/v1/certificate.proto\x12\x11tandem.cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\x01\n" +
+	"#tandem/cluster/v1/certificate.proto\x12\x11tandem.cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\x01\n" +
 	"\x13ExpiringCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x129\n" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12#\n" +
-	"\rneeds_restart\x18\x04 \x01(\bR\fneedsRestartB=Z;github.com/tandemlog/tandem/gen/tandem/cluster/v1;clusterv1b\x06proto3"
+	"\rneeds_restart\x18\x04 \x01(\bR\fneedsRestart\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblemB=Z;github.com/tandemlog/tandem/gen/tandem/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_tandem_cluster_v1_certificate_proto_rawDescOnce sync.Once

@@ -483,6 +483,8 @@ type Proxy struct {
 	Limits []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
 	// Unset: the proxy is of version 0.4.0 or older.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
+	// Its rights.mode; empty: the proxy is of version 0.7.0 or older.
+	RightsMode string `protobuf:"bytes,11,opt,name=rights_mode,json=rightsMode,proto3" json:"rights_mode,omitempty"`
 	// The certificates of the proxy that expire within 30 days.
 	ExpiringCertificates []*ExpiringCertificate `protobuf:"bytes,20,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
 	// Unset: the proxy is of version 0.5.0 or older.
@@ -591,6 +593,13 @@ func (x *Proxy) GetKnowsLiteTopics() bool {
 		return x.KnowsLiteTopics
 	}
 	return false
+}
+
+func (x *Proxy) GetRightsMode() string {
+	if x != nil {
+		return x.RightsMode
+	}
+	return ""
 }
 
 func (x *Proxy) GetExpiringCertificates() []*ExpiringCertificate {
@@ -1118,7 +1127,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x06log_id\x18\t \x01(\x06R\x05logId\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
 	" \x01(\bR\x0fknowsLiteTopics\x12\x14\n" +
-	"\x05drill\x18\v \x01(\bR\x05drill\"\xc1\x04\n" +
+	"\x05drill\x18\v \x01(\bR\x05drill\"\xe2\x04\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
@@ -1131,7 +1140,9 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x120\n" +
 	"\x06limits\x18\t \x03(\v2\x18.tandem.cluster.v1.LimitR\x06limits\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
-	" \x01(\bR\x0fknowsLiteTopics\x12[\n" +
+	" \x01(\bR\x0fknowsLiteTopics\x12\x1f\n" +
+	"\vrights_mode\x18\v \x01(\tR\n" +
+	"rightsMode\x12[\n" +
 	"\x15expiring_certificates\x18\x14 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x12:\n" +
 	"\aclassic\x18\x16 \x01(\v2 .tandem.cluster.v1.ClassicAccessR\aclassic\x12+\n" +
 	"\x04node\x18\x15 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\"\xb2\x03\n" +

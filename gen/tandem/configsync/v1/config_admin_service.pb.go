@@ -146,7 +146,9 @@ type StatusRequest struct {
 	// Also report starts_sum and progress_version, for which the node reads all offsets.
 	WithProgress bool `protobuf:"varint,1,opt,name=with_progress,json=withProgress,proto3" json:"with_progress,omitempty"`
 	// The caller only looks for the leader. The node may leave out kinds, mixed_groups, rights and expiring_certificates.
-	OnlyRole      bool `protobuf:"varint,2,opt,name=only_role,json=onlyRole,proto3" json:"only_role,omitempty"`
+	OnlyRole bool `protobuf:"varint,2,opt,name=only_role,json=onlyRole,proto3" json:"only_role,omitempty"`
+	// Also report processes.
+	WithProcesses bool `protobuf:"varint,3,opt,name=with_processes,json=withProcesses,proto3" json:"with_processes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -191,6 +193,13 @@ func (x *StatusRequest) GetWithProgress() bool {
 func (x *StatusRequest) GetOnlyRole() bool {
 	if x != nil {
 		return x.OnlyRole
+	}
+	return false
+}
+
+func (x *StatusRequest) GetWithProcesses() bool {
+	if x != nil {
+		return x.WithProcesses
 	}
 	return false
 }
@@ -365,6 +374,9 @@ type StatusResponse struct {
 	ProgressVersion int64 `protobuf:"varint,81,opt,name=progress_version,json=progressVersion,proto3" json:"progress_version,omitempty"`
 	// How this process checks its callers.
 	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
+	// How this node and the processes that get their accounts from it check callers, without denials. It is set only for
+	// with_processes, and only if rights are on.
+	Processes *ListProcessesResponse `protobuf:"bytes,51,opt,name=processes,proto3" json:"processes,omitempty"`
 	// The certificates of this process that expire within 30 days.
 	ExpiringCertificates []*v11.ExpiringCertificate `protobuf:"bytes,55,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
 	unknownFields        protoimpl.UnknownFields
@@ -593,6 +605,13 @@ func (x *StatusResponse) GetProgressVersion() int64 {
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetProcesses() *ListProcessesResponse {
+	if x != nil {
+		return x.Processes
 	}
 	return nil
 }
@@ -1312,10 +1331,11 @@ var File_tandem_configsync_v1_config_admin_service_proto protoreflect.FileDescri
 
 const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"Q\n" +
+	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a)tandem/configsync/v1/rights_service.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"x\n" +
 	"\rStatusRequest\x12#\n" +
 	"\rwith_progress\x18\x01 \x01(\bR\fwithProgress\x12\x1b\n" +
-	"\tonly_role\x18\x02 \x01(\bR\bonlyRole\"\xa3\x05\n" +
+	"\tonly_role\x18\x02 \x01(\bR\bonlyRole\x12%\n" +
+	"\x0ewith_processes\x18\x03 \x01(\bR\rwithProcesses\"\xa3\x05\n" +
 	"\n" +
 	"KindStatus\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x125\n" +
@@ -1335,7 +1355,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xbd\b\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x88\t\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1370,7 +1390,8 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"starts_sum\x18P \x01(\x06R\tstartsSum\x12)\n" +
 	"\x10progress_version\x18Q \x01(\x03R\x0fprogressVersion\x124\n" +
-	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
+	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12I\n" +
+	"\tprocesses\x183 \x01(\v2+.tandem.configsync.v1.ListProcessesResponseR\tprocesses\x12[\n" +
 	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\"\r\n" +
 	"\vSyncRequest\"F\n" +
 	"\fSyncResponse\x126\n" +
@@ -1478,7 +1499,8 @@ var file_tandem_configsync_v1_config_admin_service_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),   // 20: google.protobuf.Timestamp
 	(*StandIn)(nil),                 // 21: tandem.configsync.v1.StandIn
 	(*v1.GuardStatus)(nil),          // 22: tandem.authz.v1.GuardStatus
-	(*v11.ExpiringCertificate)(nil), // 23: tandem.cluster.v1.ExpiringCertificate
+	(*ListProcessesResponse)(nil),   // 23: tandem.configsync.v1.ListProcessesResponse
+	(*v11.ExpiringCertificate)(nil), // 24: tandem.cluster.v1.ExpiringCertificate
 }
 var file_tandem_configsync_v1_config_admin_service_proto_depIdxs = []int32{
 	18, // 0: tandem.configsync.v1.KindStatus.kind:type_name -> tandem.configsync.v1.Kind
@@ -1493,36 +1515,37 @@ var file_tandem_configsync_v1_config_admin_service_proto_depIdxs = []int32{
 	20, // 9: tandem.configsync.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	21, // 10: tandem.configsync.v1.StatusResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
 	22, // 11: tandem.configsync.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	23, // 12: tandem.configsync.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	3,  // 13: tandem.configsync.v1.SyncResponse.kinds:type_name -> tandem.configsync.v1.KindStatus
-	18, // 14: tandem.configsync.v1.ExportRequest.kinds:type_name -> tandem.configsync.v1.Kind
-	18, // 15: tandem.configsync.v1.ExportResponse.kind:type_name -> tandem.configsync.v1.Kind
-	1,  // 16: tandem.configsync.v1.ImportRequest.mode:type_name -> tandem.configsync.v1.ImportMode
-	18, // 17: tandem.configsync.v1.ImportRequest.kind:type_name -> tandem.configsync.v1.Kind
-	11, // 18: tandem.configsync.v1.ImportResponse.results:type_name -> tandem.configsync.v1.ImportResult
-	18, // 19: tandem.configsync.v1.ImportResult.kind:type_name -> tandem.configsync.v1.Kind
-	18, // 20: tandem.configsync.v1.DiffRequest.kinds:type_name -> tandem.configsync.v1.Kind
-	14, // 21: tandem.configsync.v1.DiffResponse.differences:type_name -> tandem.configsync.v1.Difference
-	15, // 22: tandem.configsync.v1.DiffResponse.summaries:type_name -> tandem.configsync.v1.DiffSummary
-	18, // 23: tandem.configsync.v1.Difference.kind:type_name -> tandem.configsync.v1.Kind
-	18, // 24: tandem.configsync.v1.DiffSummary.kind:type_name -> tandem.configsync.v1.Kind
-	19, // 25: tandem.configsync.v1.DiffSummary.here:type_name -> tandem.configsync.v1.TableVersion
-	19, // 26: tandem.configsync.v1.DiffSummary.there:type_name -> tandem.configsync.v1.TableVersion
-	2,  // 27: tandem.configsync.v1.ConfigAdminService.Status:input_type -> tandem.configsync.v1.StatusRequest
-	5,  // 28: tandem.configsync.v1.ConfigAdminService.Sync:input_type -> tandem.configsync.v1.SyncRequest
-	7,  // 29: tandem.configsync.v1.ConfigAdminService.Export:input_type -> tandem.configsync.v1.ExportRequest
-	9,  // 30: tandem.configsync.v1.ConfigAdminService.Import:input_type -> tandem.configsync.v1.ImportRequest
-	12, // 31: tandem.configsync.v1.ConfigAdminService.Diff:input_type -> tandem.configsync.v1.DiffRequest
-	4,  // 32: tandem.configsync.v1.ConfigAdminService.Status:output_type -> tandem.configsync.v1.StatusResponse
-	6,  // 33: tandem.configsync.v1.ConfigAdminService.Sync:output_type -> tandem.configsync.v1.SyncResponse
-	8,  // 34: tandem.configsync.v1.ConfigAdminService.Export:output_type -> tandem.configsync.v1.ExportResponse
-	10, // 35: tandem.configsync.v1.ConfigAdminService.Import:output_type -> tandem.configsync.v1.ImportResponse
-	13, // 36: tandem.configsync.v1.ConfigAdminService.Diff:output_type -> tandem.configsync.v1.DiffResponse
-	32, // [32:37] is the sub-list for method output_type
-	27, // [27:32] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	23, // 12: tandem.configsync.v1.StatusResponse.processes:type_name -> tandem.configsync.v1.ListProcessesResponse
+	24, // 13: tandem.configsync.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	3,  // 14: tandem.configsync.v1.SyncResponse.kinds:type_name -> tandem.configsync.v1.KindStatus
+	18, // 15: tandem.configsync.v1.ExportRequest.kinds:type_name -> tandem.configsync.v1.Kind
+	18, // 16: tandem.configsync.v1.ExportResponse.kind:type_name -> tandem.configsync.v1.Kind
+	1,  // 17: tandem.configsync.v1.ImportRequest.mode:type_name -> tandem.configsync.v1.ImportMode
+	18, // 18: tandem.configsync.v1.ImportRequest.kind:type_name -> tandem.configsync.v1.Kind
+	11, // 19: tandem.configsync.v1.ImportResponse.results:type_name -> tandem.configsync.v1.ImportResult
+	18, // 20: tandem.configsync.v1.ImportResult.kind:type_name -> tandem.configsync.v1.Kind
+	18, // 21: tandem.configsync.v1.DiffRequest.kinds:type_name -> tandem.configsync.v1.Kind
+	14, // 22: tandem.configsync.v1.DiffResponse.differences:type_name -> tandem.configsync.v1.Difference
+	15, // 23: tandem.configsync.v1.DiffResponse.summaries:type_name -> tandem.configsync.v1.DiffSummary
+	18, // 24: tandem.configsync.v1.Difference.kind:type_name -> tandem.configsync.v1.Kind
+	18, // 25: tandem.configsync.v1.DiffSummary.kind:type_name -> tandem.configsync.v1.Kind
+	19, // 26: tandem.configsync.v1.DiffSummary.here:type_name -> tandem.configsync.v1.TableVersion
+	19, // 27: tandem.configsync.v1.DiffSummary.there:type_name -> tandem.configsync.v1.TableVersion
+	2,  // 28: tandem.configsync.v1.ConfigAdminService.Status:input_type -> tandem.configsync.v1.StatusRequest
+	5,  // 29: tandem.configsync.v1.ConfigAdminService.Sync:input_type -> tandem.configsync.v1.SyncRequest
+	7,  // 30: tandem.configsync.v1.ConfigAdminService.Export:input_type -> tandem.configsync.v1.ExportRequest
+	9,  // 31: tandem.configsync.v1.ConfigAdminService.Import:input_type -> tandem.configsync.v1.ImportRequest
+	12, // 32: tandem.configsync.v1.ConfigAdminService.Diff:input_type -> tandem.configsync.v1.DiffRequest
+	4,  // 33: tandem.configsync.v1.ConfigAdminService.Status:output_type -> tandem.configsync.v1.StatusResponse
+	6,  // 34: tandem.configsync.v1.ConfigAdminService.Sync:output_type -> tandem.configsync.v1.SyncResponse
+	8,  // 35: tandem.configsync.v1.ConfigAdminService.Export:output_type -> tandem.configsync.v1.ExportResponse
+	10, // 36: tandem.configsync.v1.ConfigAdminService.Import:output_type -> tandem.configsync.v1.ImportResponse
+	13, // 37: tandem.configsync.v1.ConfigAdminService.Diff:output_type -> tandem.configsync.v1.DiffResponse
+	33, // [33:38] is the sub-list for method output_type
+	28, // [28:33] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_config_admin_service_proto_init() }
@@ -1530,6 +1553,7 @@ func file_tandem_configsync_v1_config_admin_service_proto_init() {
 	if File_tandem_configsync_v1_config_admin_service_proto != nil {
 		return
 	}
+	file_tandem_configsync_v1_rights_service_proto_init()
 	file_tandem_configsync_v1_stand_in_proto_init()
 	file_tandem_configsync_v1_table_proto_init()
 	type x struct{}

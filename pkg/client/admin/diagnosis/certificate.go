@@ -12,6 +12,14 @@ const ReasonCertificateExpires = "CERTIFICATE_EXPIRES"
 
 // Certificate says when a certificate expires, and how to renew it.
 func Certificate(c *clusterv1.ExpiringCertificate, now time.Time) Finding {
+	if c.GetProblem() != "" {
+		return Finding{
+			Code:   reasonCertificateUnusable,
+			Reason: fmt.Sprintf("the certificate in %s is of no use: %s", c.GetFile(), c.GetProblem()),
+			Remedy: "put a valid certificate and its key into the files, and restart no process before that; " +
+				"they are read again within seconds",
+		}
+	}
 	end, verb, then := c.GetExpiresAt().AsTime(), "expires", "no restart is needed"
 	if now.After(end) {
 		verb = "has expired"
@@ -27,3 +35,6 @@ func Certificate(c *clusterv1.ExpiringCertificate, now time.Time) Finding {
 			"a CA that is no longer used; " + then,
 	}
 }
+
+// reasonCertificateUnusable is the code of a certificate that was renewed wrongly, or has expired.
+const reasonCertificateUnusable = "CERTIFICATE_UNUSABLE"

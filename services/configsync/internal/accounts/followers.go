@@ -178,12 +178,17 @@ func (k *Service) FetchRights(
 func (k *Service) ListProcesses(
 	_ context.Context, req *configsyncv1.ListProcessesRequest,
 ) (*configsyncv1.ListProcessesResponse, error) {
+	return k.Processes(req.GetWithDenials()), nil
+}
+
+// Processes describes this node, and the processes that get their accounts from it.
+func (k *Service) Processes(withDenials bool) *configsyncv1.ListProcessesResponse {
 	self := k.local.Report()
-	if req.GetWithDenials() {
+	if withDenials {
 		self.Denials = k.local.Denials()
 	}
 	return &configsyncv1.ListProcessesResponse{
-		Processes:          append([]*configsyncv1.ProcessRights{self}, k.followers.list(req.GetWithDenials())...),
+		Processes:          append([]*configsyncv1.ProcessRights{self}, k.followers.list(withDenials)...),
 		SealedWithOtherKey: k.sealedWithOtherKey(),
-	}, nil
+	}
 }

@@ -57,6 +57,8 @@ type Admin struct {
 	// MaxTopicQueues and CheckRetention are the limits of a new topic, of which an import warns. Both may be unset.
 	MaxTopicQueues int32
 	CheckRetention func(context.Context, time.Duration) error
+	// ListProcesses says how processes check their callers. It is nil while rights are off.
+	ListProcesses func() *configsyncv1.ListProcessesResponse
 	// ProgressExporter and Confirmer may be nil.
 	ProgressExporter ProgressExporter
 	Confirmer        *replica.Confirmer
@@ -91,6 +93,9 @@ func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*c
 	status.MixedGroups = slices.DeleteFunc(slices.Clone(status.GetMixedGroups()), func(group string) bool {
 		return !who.May(authz.See, rights.Group(group))
 	})
+	if req.GetWithProcesses() && s.ListProcesses != nil {
+		status.Processes = s.ListProcesses()
+	}
 	if req.GetWithProgress() && s.ProgressExporter != nil {
 		status.StartsSum, status.ProgressVersion = s.ProgressExporter.StartAndProgressVersions()
 	}

@@ -2,11 +2,14 @@ package certwatch
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"os"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
@@ -16,10 +19,21 @@ type Files struct {
 	Cert, Key, CA string
 	// NeverReloaded says that the process reads these files only when it starts.
 	NeverReloaded bool
+
+	// checkRenewal says why the end has not taken the present files into use. It may be nil.
+	checkRenewal func() error
 }
 
-// FilesOf returns the files of a gRPC server or client.
-func FilesOf(t grpcx.TLS) Files { return Files{Cert: t.CertFile, Key: t.KeyFile, CA: t.CAFile} }
+// FilesOfServer returns the files of a gRPC server, or of a node that uses them in both directions.
+func FilesOfServer(t grpcx.TLS) Files { return filesOf(t, true) }
+
+// FilesOfClient returns the files of a gRPC client.
+func FilesOfClient(t grpcx.TLS) Files { return filesOf(t, false) }
+
+func filesOf(t grpcx.TLS, server bool) Files {
+	check, _ := t.Watch(server) // The end itself refuses to start with such files.
+	return Files{Cert: t.CertFile, Key: t.KeyFile, CA: t.CAFile, checkRenewal: check}
+}
 
 // watchedFiles is the state of one set of files.
 type watchedFiles struct {
@@ -27,12 +41,30 @@ type watchedFiles struct {
 
 	contents            [][]byte                     // the files as they were last read
 	firstToExpireByFile map[string]*x509.Certificate // each file's first certificate to expire
+	refusal             error                        // why the present files are not in use
 }
 
-// reload reads the files again. The port that uses them reports if they are not usable.
+// problemOf says why one of the files is of no use, or returns nothing. An expired CA may have signed nothing that is
+// still in use, so it is no problem by itself.
+func (w *watchedFiles) problemOf(file string) string {
+	switch {
+	case w.refusal != nil && file == cmp.Or(w.Cert, w.CA):
+		return "the changed TLS files are not in use: " + strings.ToValidUTF8(w.refusal.Error(), "?")
+	case file == w.Cert && time.Now().After(w.firstToExpireByFile[file].NotAfter):
+		return "the certificate has expired, so new connections fail"
+	}
+	return ""
+}
+
+// reload reads the files again, unless the end keeps to the earlier ones.
 func (w *watchedFiles) reload() {
 	if w.NeverReloaded && w.contents != nil {
 		return
+	}
+	if w.checkRenewal != nil {
+		if w.refusal = w.checkRenewal(); w.refusal != nil {
+			return
+		}
 	}
 	cert, key, ca := contentOf(w.Cert), contentOf(w.Key), contentOf(w.CA)
 	contents := [][]byte{cert, key, ca}

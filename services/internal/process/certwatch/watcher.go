@@ -1,6 +1,7 @@
 package certwatch
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -49,9 +50,10 @@ func (w *Watcher) reload() {
 			if other := byFile[file]; other == nil || c.NotAfter.Before(other.GetExpiresAt().AsTime()) {
 				byFile[file] = &clusterv1.ExpiringCertificate{
 					File: file, Subject: c.Subject.String(), ExpiresAt: timestamppb.New(c.NotAfter),
-					NeedsRestart: set.NeverReloaded,
+					NeedsRestart: set.NeverReloaded, Problem: other.GetProblem(),
 				}
 			}
+			byFile[file].Problem = cmp.Or(byFile[file].GetProblem(), set.problemOf(file))
 		}
 	}
 	var all []*clusterv1.ExpiringCertificate
@@ -65,23 +67,29 @@ func timeLeft(c *clusterv1.ExpiringCertificate) time.Duration {
 	return time.Until(c.GetExpiresAt().AsTime())
 }
 
-// ExpiringCerts returns the certificates that expire within 30 days or have expired. The caller must not change them.
+// ExpiringCerts returns the certificates that expire within 30 days or have a problem. The caller must not change them.
 func (w *Watcher) ExpiringCerts() (soon []*clusterv1.ExpiringCertificate) {
 	for _, c := range *w.expiryPerFile.Load() {
-		if timeLeft(c) <= warningPeriod {
+		if timeLeft(c) <= warningPeriod || c.GetProblem() != "" {
 			soon = append(soon, c)
 		}
 	}
 	return soon
 }
 
-// RegisterGauge makes the gauge of the time that each file has left.
+// RegisterGauge makes the gauges of the time that each file has left, and of its problem.
 func (w *Watcher) RegisterGauge(meters metric.MeterProvider) error {
 	set := instrument.New(meters.Meter("github.com/tandemlog/tandem/certwatch"))
 	set.Gauges("tandem.certificate.time_left", "s", "Time until the first certificate of a file expires, by file.",
 		func(observe instrument.Observe) {
 			for _, c := range *w.expiryPerFile.Load() {
 				observe(int64(timeLeft(c).Seconds()), attribute.String("file", c.GetFile()))
+			}
+		})
+	set.Gauges("tandem.certificate.unusable", "{file}", "1 if a file was renewed wrongly or has expired, by file.",
+		func(observe instrument.Observe) {
+			for _, c := range *w.expiryPerFile.Load() {
+				observe(min(int64(len(c.GetProblem())), 1), attribute.String("file", c.GetFile()))
 			}
 		})
 	return set.Err()
@@ -110,7 +118,7 @@ func (w *Watcher) warn(log *slog.Logger, warned map[string]loggedWarning) {
 	now := time.Now()
 	for _, c := range w.ExpiringCerts() {
 		last, end := warned[c.GetFile()], c.GetExpiresAt().AsTime()
-		if last.expiresAt.Equal(end) && now.Sub(last.loggedAt) < logEvery &&
+		if timeLeft(c) > warningPeriod || last.expiresAt.Equal(end) && now.Sub(last.loggedAt) < logEvery &&
 			last.loggedAt.After(end) == now.After(end) {
 			continue
 		}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -40,6 +41,33 @@ func write(t *testing.T, file string, parts ...[]byte) string {
 	t.Helper()
 	testkit.Must(t, os.WriteFile(file, slices.Concat(parts...), 0o600))
 	return file
+}
+
+func TestAWrongRenewalAndAnExpiryAreProblems(t *testing.T) {
+	dir := t.TempDir()
+	good, key := issue(t, "node", 90*day)
+	expired, _ := issue(t, "node", -day)
+	files := grpcx.TLS{CertFile: write(t, dir+"/crt", good), KeyFile: write(t, dir+"/key", key)}
+	running := Open(FilesOfServer(files))
+	expect := func(w *Watcher, want string) {
+		t.Helper()
+		w.reload()
+		got := ""
+		for _, c := range w.ExpiringCerts() {
+			got += c.GetProblem()
+		}
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("the problem is %q, want %q", got, want)
+		}
+	}
+	expect(running, "")
+	write(t, files.CertFile, expired)
+	expect(running, "are not in use")
+	started := Open(FilesOfServer(files))
+	expect(started, "new connections fail")
+	write(t, files.CertFile, good)
+	expect(running, "")
+	expect(started, "")
 }
 
 func TestTheReportFollowsTheUsableFiles(t *testing.T) {

@@ -45,6 +45,8 @@ type Announcer struct {
 	CheckReady func(context.Context) error
 	// DescribeClassicPorts describes the classic ports and their clients. It is called once a second.
 	DescribeClassicPorts func() *clusterv1.ClassicAccess
+	// RightsMode is the proxy's rights.mode.
+	RightsMode string
 	// ExpiringCertificates returns the expiring certificates of the proxy. It may be nil.
 	ExpiringCertificates func() []*clusterv1.ExpiringCertificate
 
@@ -94,7 +96,7 @@ func (a *Announcer) SharesRoutes() bool { return a.effectiveRouteMode() == Route
 func (a *Announcer) OwnReport() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
-		Draining: a.draining.Load(), KnowsLiteTopics: true,
+		Draining: a.draining.Load(), KnowsLiteTopics: true, RightsMode: a.RightsMode,
 		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.InProcessStorageNode),
 	}
 	if p.Classic != nil {

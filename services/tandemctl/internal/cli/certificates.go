@@ -7,6 +7,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 )
 
@@ -20,13 +21,13 @@ func (p page) certificates(owner string, expiring []*clusterv1.ExpiringCertifica
 
 // warnOfOwnCertificates reports the operator's own files, of which no node knows.
 func (a *app) warnOfOwnCertificates() {
-	own := certwatch.Open(certwatch.FilesOf(a.clusterOptions().TLS))
+	own := certwatch.Open(certwatch.FilesOfClient(a.clusterOptions().TLS))
 	a.page(a.errOut, time.Now()).certificates("tandemctl: ", own.ExpiringCerts())
 }
 
 // watchConsoleCertificates logs the expiring certificates of the console until ctx ends.
 func (a *app) watchConsoleCertificates(ctx context.Context, f consoleFlags) error {
-	https := certwatch.Files{Cert: f.cert, Key: f.key, NeverReloaded: true}
+	https := certwatch.FilesOfServer(grpcx.TLS{CertFile: f.cert, KeyFile: f.key})
 	log := slog.New(slog.NewTextHandler(a.errOut, nil))
-	return certwatch.Open(https, certwatch.FilesOf(a.clusterOptions().TLS)).Run(ctx, log)
+	return certwatch.Open(https, certwatch.FilesOfClient(a.clusterOptions().TLS)).Run(ctx, log)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net"
 	"strings"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/console"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/traces"
@@ -92,7 +94,7 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 	if err := a.checkConsoleAddresses(ctx, addresses, f.Open); err != nil {
 		return err
 	}
-	l, url, err := f.listener(ctx)
+	l, url, err := f.listener(ctx, a.errOut)
 	if err != nil {
 		return err
 	}
@@ -194,7 +196,7 @@ func (f *consoleFlags) otlpListener(ctx context.Context) (l net.Listener, err er
 }
 
 // listener listens as the flags say, and returns where a browser on this machine finds that.
-func (f *consoleFlags) listener(ctx context.Context) (_ net.Listener, url string, _ error) {
+func (f *consoleFlags) listener(ctx context.Context, log io.Writer) (_ net.Listener, url string, _ error) {
 	host, _, err := net.SplitHostPort(f.listen)
 	if err != nil {
 		return nil, "", usagef("--listen %q is not host:port, such as %s", f.listen, defaultConsoleAddr)
@@ -204,11 +206,12 @@ func (f *consoleFlags) listener(ctx context.Context) (_ net.Listener, url string
 			return nil, "", usagef("--host %q is no host name, such as tandem.example.com", name)
 		}
 	}
-	var pair tls.Certificate
+	var current func() *tls.Config
 	if (f.cert == "") != (f.key == "") {
 		return nil, "", usagef("--https-cert and --https-key go together")
 	} else if f.cert != "" {
-		if pair, err = tls.LoadX509KeyPair(f.cert, f.key); err != nil {
+		files := grpcx.TLSSection{CertFile: f.cert, KeyFile: f.key}
+		if current, _, err = files.Configs(slog.New(slog.NewTextHandler(log, nil))); err != nil {
 			return nil, "", usagef("--https-cert and --https-key: %v", err)
 		}
 	}
@@ -225,7 +228,8 @@ func (f *consoleFlags) listener(ctx context.Context) (_ net.Listener, url string
 	if f.cert == "" {
 		return l, "http" + url, nil
 	}
-	return tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{pair}}), "https" + url, nil
+	renewed := &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current(), nil }}
+	return tls.NewListener(l, renewed), "https" + url, nil
 }
 
 // introduceConsole prints how to open the console on a playground.
