@@ -40,6 +40,13 @@ service:
   port: 8081
   annotations: {}
 
+# Who may connect to the pods, besides the release's own pods. Each list is the `from` of a NetworkPolicy.
+networkPolicy:
+  enabled: false
+  clients: [] # reach the client ports of the proxies and the ledger; empty: everyone
+  metrics: [] # reach the metrics ports; empty: the pods with app.kubernetes.io/name: prometheus, in any namespace
+  trusted: [] # reach all ports, as a standby, a console or a backup job must; empty: nobody
+
 # The gRPC admin API at the Service. With auto, it is on while ACLs are enforced. Write "on" and "off" with their quotes.
 # With "on" and without enforced ACLs, every client may administer the cluster.
 adminAPI: auto
@@ -144,3 +151,5 @@ pod:
     fsGroup: 65532
     fsGroupChangePolicy: OnRootMismatch
     seccompProfile: {type: RuntimeDefault}
+  # This is merged into the spec of every pod: deploy/docs/guides/kubernetes.md#change-the-pods.
+  spec: {}

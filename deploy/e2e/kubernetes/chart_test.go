@@ -344,6 +344,9 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"ledger.nodes=3,groups[0].name=ledger":  "give the broker group another one",
 		"ledger.nodes=3,ledger.config.selfId=a": "ledger.config.selfId: the chart sets",
 		"storage.storePathRootDir=/tmp":         "storage.storePathRootDir: the chart sets",
+		"pod.spec.containers[0].name=brokr":     "/pod/spec/containers/0/name",
+
+		"networkPolicy.enabled=true,groups[0].name=a,groups[0].standby={dr-0}": "the standby of a could not connect",
 	} {
 		if out, err := helm(t, "template mq", "--set "+values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: want %q, got %.300s", values, want, out)

@@ -67,6 +67,58 @@ volumes:
   {{- end }}
 {{- end }}
 
+{{/* Takes what tandem.pod, tandem.antiAffinity and tandem.container take. Returns the spec of a pod that serves. */}}
+{{- define "tandem.serverSpec" -}}
+{{ include "tandem.pod" . }}
+affinity: {{- include "tandem.antiAffinity" . | nindent 2 }}
+{{- if hasKey .files "configsync" }}
+# As a sidecar it stops last: consumers are served until the storage has handed over.
+initContainers:
+  - restartPolicy: Always
+    {{- include "tandem.container" (set (omit . "program") "program" "configsync") | nindent 4 }}
+{{- end }}
+containers:
+  - {{ include "tandem.container" . | indent 4 | trim }}
+    {{- if and (.group).isWitness (semverCompare ">=1.30.0-0" .root.Capabilities.KubeVersion.Version) }}
+    # An upgrade deletes this pod together with a node. The other node needs it until it has gone on alone.
+    lifecycle:
+      preStop:
+        sleep: {seconds: {{ add .root.Values.shutdownSeconds 3 }}}
+    {{- end }}
+{{- end }}
+
+{{/*
+Takes a list: the name of a template that returns a pod's spec, and its argument. Returns that spec with pod.spec merged
+in. Containers are matched by their program, so that a check or a restore runs the same image as the nodes.
+*/}}
+{{- define "tandem.spec" -}}
+{{- $text := include (first .) (last .) }}
+{{- with $patch := (last .).root.Values.pod.spec }}
+  {{- $spec := fromYaml $text }}
+  {{- range $container := concat $spec.containers ($spec.initContainers | default list) }}
+    {{- $program := base $container.image | splitList ":" | first }}
+    {{- range $patch.containers }}
+      {{- if eq .name $program }}
+        {{- include "tandem.merge" (list $container (omit . "name")) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- include "tandem.merge" (list $spec (omit $patch "containers")) }}
+  {{- $text = toYaml $spec }}
+{{- end }}
+{{- $text }}
+{{- end }}
+
+{{/* Takes a list of two maps, and merges the second into the first. The lists that a pod needs are only extended. */}}
+{{- define "tandem.merge" -}}
+{{- $into := first . }}
+{{- $from := deepCopy (last .) }}
+{{- range $key, $items := pick $from "volumes" "initContainers" "env" "volumeMounts" "ports" "args" }}
+  {{- $_ := concat (get $into $key | default list) ($items | default list) | set $from $key }}
+{{- end }}
+{{- $_ := mergeOverwrite $into $from }}
+{{- end }}
+
 {{/* Takes the root and a program. Returns the fields that all containers have. */}}
 {{- define "tandem.image" -}}
 {{- $image := .root.Values.image -}}

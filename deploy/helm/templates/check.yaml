@@ -30,10 +30,13 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
     {{- include "tandem.annotations" $pod | indent 4 }}
-spec:
-  restartPolicy: Never
-  {{- include "tandem.pod" $pod | nindent 2 }}
-  containers:
-    {{- range $containers }}
-    - {{ include "tandem.container" . | indent 6 | trim }}
-    {{- end }}
+spec: {{- include "tandem.spec" (list "tandem.checkSpec" (set $pod "containers" $containers)) | nindent 2 }}
+
+{{- define "tandem.checkSpec" -}}
+restartPolicy: Never
+{{ include "tandem.pod" . }}
+containers:
+  {{- range .containers }}
+  - {{ include "tandem.container" . | indent 4 | trim }}
+  {{- end }}
+{{- end }}

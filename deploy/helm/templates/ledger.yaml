@@ -46,11 +46,7 @@ spec:
     metadata:
       labels: {{- merge (include "tandem.selector" $pod | fromYaml) $.Values.pod.labels | toYaml | nindent 8 }}
       annotations: {{- include "tandem.annotations" $pod | indent 8 }}
-    spec:
-      {{- include "tandem.pod" $pod | nindent 6 }}
-      affinity: {{- include "tandem.antiAffinity" $pod | nindent 8 }}
-      containers:
-        - {{ include "tandem.container" $pod | indent 10 | trim }}
+    spec: {{- include "tandem.spec" (list "tandem.serverSpec" $pod) | nindent 6 }}
   volumeClaimTemplates:
     {{- include "tandem.claim" (mergeOverwrite (deepCopy $.Values.volume) $.Values.ledger.volume) | nindent 4 }}
 ---

@@ -31,17 +31,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: {{ $main }}
         {{- include "tandem.annotations" $pod | indent 8 }}
-    spec:
-      {{- include "tandem.pod" $pod | nindent 6 }}
-      affinity: {{- include "tandem.antiAffinity" $pod | nindent 8 }}
-      {{- if not $isBroker }}
-      # As a sidecar it stops last: consumers are served until the storage has handed over.
-      initContainers:
-        - restartPolicy: Always
-          {{- include "tandem.container" (set $pod "program" "configsync") | nindent 10 }}
-      {{- end }}
-      containers:
-        - {{ include "tandem.container" (set $pod "program" $main) | indent 10 | trim }}
+    spec: {{- include "tandem.spec" (list "tandem.serverSpec" (set $pod "program" $main)) | nindent 6 }}
   volumeClaimTemplates:
     {{- include "tandem.claim" .volume | nindent 4 }}
 ---

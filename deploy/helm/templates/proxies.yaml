@@ -18,11 +18,7 @@ spec:
         {{- merge (include "tandem.selector" $pod | fromYaml) $.Values.pod.labels | toYaml | nindent 8 }}
         tandem/proxy: "true"
       annotations: {{- include "tandem.annotations" $pod | indent 8 }}
-    spec:
-      {{- include "tandem.pod" $pod | nindent 6 }}
-      affinity: {{- include "tandem.antiAffinity" $pod | nindent 8 }}
-      containers:
-        - {{ include "tandem.container" $pod | indent 10 | trim }}
+    spec: {{- include "tandem.spec" (list "tandem.serverSpec" $pod) | nindent 6 }}
 ---
 {{ include "tandem.disruptionBudget" $pod }}
 {{- end }}

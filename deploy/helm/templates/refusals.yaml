@@ -1,4 +1,7 @@
 {{- /* What cannot work and the schema cannot express or explain. This file renders nothing. */}}
+{{- if eq (toString .Values.enabled) "false" }}
+  {{- fail "enabled: false has no effect here; name this value in the `condition` of the parent chart's dependency" }}
+{{- end }}
 {{- $groups := dict }}
 {{- $routed := false }}
 {{- range include "tandem.groups" . | fromYamlArray }}

@@ -11,7 +11,7 @@
 {{- $labels := include "tandem.selector" (dict "root" $ "component" "node" "group" $group) | fromYaml }}
 {{- $_ := dict "name" (printf "data-%s-0" $group.set) "labels" $labels | set $claim "metadata" }}
 {{- $pod := dict "root" $ "component" "restore" "files" dict "program" (eq $.Values.form "broker" | ternary "broker" "storage") }}
-{{- $spec := include "tandem.pod" $pod | fromYaml -}}
+{{- $_ = set (set $pod "brokerName" $name) "claim" $claim.metadata.name -}}
 {{ toYaml $claim }}
 ---
 apiVersion: v1
@@ -19,48 +19,53 @@ kind: Pod
 metadata:
   name: {{ $.Release.Name }}-restore
   labels: {{- merge (include "tandem.selector" $pod | fromYaml) $.Values.pod.labels | toYaml | nindent 4 }}
-spec:
-  restartPolicy: Never
-  {{- omit $spec "volumes" | toYaml | nindent 2 }}
-  volumes:
-    - name: data
-      persistentVolumeClaim: {claimName: {{ $claim.metadata.name }}}
-    {{- if $.Values.restoreFlags }}
-    {{- range $spec.volumes }}
-    {{- if not (has .name (list "config" "tls-node" "tls-proxy" "rights")) }}
-    - {{ toJson . }}
+spec: {{- include "tandem.spec" (list "tandem.restoreSpec" $pod) | nindent 2 }}
+{{- end }}
+
+{{- define "tandem.restoreSpec" -}}
+{{- $values := .root.Values }}
+{{- $spec := include "tandem.pod" . | fromYaml -}}
+restartPolicy: Never
+{{ omit $spec "volumes" | toYaml }}
+volumes:
+  - name: data
+    persistentVolumeClaim: {claimName: {{ .claim }}}
+  {{- if $values.restoreFlags }}
+  {{- range $spec.volumes }}
+  {{- if not (has .name (list "config" "tls-node" "tls-proxy" "rights")) }}
+  - {{ toJson . }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
+containers:
+  - name: restore
+    {{- include "tandem.image" . | nindent 4 }}
+    {{- $key := and $values.restoreFlags ($values.archive).credentialsSecret }}
+    {{- with $values.restoreFlags }}
+    {{- $command := list "tandemctl" "restore" "--progress" "--broker" $.brokerName }}
+    {{- if $key }}
+      {{- $command = append $command "--credentials-file=/archive-key/credentials" }}
     {{- end }}
-    {{- end }}
-    {{- end }}
-  containers:
-    - name: restore
-      {{- include "tandem.image" $pod | nindent 6 }}
-      {{- $key := and $.Values.restoreFlags ($.Values.archive).credentialsSecret }}
-      {{- with $.Values.restoreFlags }}
-      {{- $command := list "tandemctl" "restore" "--progress" "--broker" $group.name }}
+    command: {{ concat $command . (list "/data") | toJson }}
+    env:
       {{- if $key }}
-        {{- $command = append $command "--credentials-file=/archive-key/credentials" }}
+      - {name: SSL_CERT_FILE, value: /archive-key/ca.crt}
       {{- end }}
-      command: {{ concat $command . (list "/data") | toJson }}
-      env:
-        {{- if $key }}
-        - {name: SSL_CERT_FILE, value: /archive-key/ca.crt}
-        {{- end }}
-        {{- range $.Values.pod.env }}
-        - {{ toJson . }}
-        {{- end }}
-      {{- else }}
-      command: [tandemctl, restore, "-", /data]
-      stdin: true
-      stdinOnce: true
+      {{- range $values.pod.env }}
+      - {{ toJson . }}
       {{- end }}
-      resources: {{ get $.Values.resources $pod.program | toJson }}
-      volumeMounts:
-        - {name: data, mountPath: /data}
-        {{- if $key }}
-        - {name: archive-key, mountPath: /archive-key, readOnly: true}
-        {{- end }}
-        {{- range $.Values.restoreFlags | empty | ternary list $.Values.pod.volumeMounts }}
-        - {{ toJson . }}
-        {{- end }}
+    {{- else }}
+    command: [tandemctl, restore, "-", /data]
+    stdin: true
+    stdinOnce: true
+    {{- end }}
+    resources: {{ get $values.resources .program | toJson }}
+    volumeMounts:
+      - {name: data, mountPath: /data}
+      {{- if $key }}
+      - {name: archive-key, mountPath: /archive-key, readOnly: true}
+      {{- end }}
+      {{- range $values.restoreFlags | empty | ternary list $values.pod.volumeMounts }}
+      - {{ toJson . }}
+      {{- end }}
 {{- end }}

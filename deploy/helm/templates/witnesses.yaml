@@ -23,17 +23,7 @@ spec:
     metadata:
       labels: {{- merge (include "tandem.selector" $pod | fromYaml) $.Values.pod.labels | toYaml | nindent 8 }}
       annotations: {{- include "tandem.annotations" $pod | indent 8 }}
-    spec:
-      {{- include "tandem.pod" $pod | nindent 6 }}
-      affinity: {{- include "tandem.antiAffinity" $pod | nindent 8 }}
-      containers:
-        - {{ include "tandem.container" $pod | indent 10 | trim }}
-          {{- if semverCompare ">=1.30.0-0" $.Capabilities.KubeVersion.Version }}
-          # An upgrade deletes this pod together with a node. The other node needs it until it has gone on alone.
-          lifecycle:
-            preStop:
-              sleep: {seconds: {{ add $.Values.shutdownSeconds 3 }}}
-          {{- end }}
+    spec: {{- include "tandem.spec" (list "tandem.serverSpec" $pod) | nindent 6 }}
   volumeClaimTemplates:
     {{- $volume := mergeOverwrite $pair.volume (dict "size" "1Gi") (($.Values.witness).volume | default dict) }}
     {{- include "tandem.claim" $volume | nindent 4 }}
