@@ -27,6 +27,8 @@ type kube struct {
 	input   io.Closer
 	network string // the file of its network namespace
 	home    string // that of the machine's, where the script itself stays
+
+	containerd string // its socket, as seen from outside the cluster's mounts
 }
 
 // start starts the cluster. It must be stopped, also after a failure.
@@ -37,7 +39,8 @@ func (k *kube) start(ctx context.Context, log string) {
 	k.script = must.Get(spawn.Start("cluster.sh", log, cmd))
 	must.Do(k.script.Printed(ctx, "the cluster is ready"))
 	k.home = fmt.Sprintf("/proc/%d/ns/net", k.script.PID())
-	k.network = fmt.Sprintf("/proc/%s/ns/net", bytes.TrimSpace(must.Get(os.ReadFile(filepath.Join(k.dir, "pid")))))
+	inside := fmt.Sprintf("/proc/%s", bytes.TrimSpace(must.Get(os.ReadFile(filepath.Join(k.dir, "pid")))))
+	k.network, k.containerd = inside+"/ns/net", inside+"/root/run/containerd/containerd.sock"
 }
 
 func (k *kube) stop(ctx context.Context) error {

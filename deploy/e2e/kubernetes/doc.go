@@ -5,7 +5,7 @@
 // the tandemctl in the pods:
 //
 //  1. helm install --wait with two broker groups of three nodes
-//  2. the pod of one group's master is deleted; that of the other's is killed
+//  2. the pod of one group's master is deleted; that of the other's gets SIGKILL, so no handover may follow
 //  3. an upgrade with a misspelled key, and one without a broker group that is in use: both must be refused
 //  4. an upgrade adds a third broker group, a pair with a witness; the existing topics must keep their queues
 //  5. a topic is extended to the third group, where messages must arrive and be consumed

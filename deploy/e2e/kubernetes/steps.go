@@ -36,27 +36,71 @@ func (s *story) createTables(ctx context.Context) {
 }
 
 // deleteMaster deletes the pod of a group's master, and waits for the pod that replaces it.
-func (s *story) deleteMaster(ctx context.Context, group, flags string) {
+func (s *story) deleteMaster(ctx context.Context, group string) {
 	pod := s.master(ctx, group)
-	must.Get(s.run(ctx, "kubectl delete pod %s %s", pod, flags))
+	s.deletePod(ctx, pod)
+	s.awaitBrokerGroups(ctx)
+	s.Say("the master was %s, and is %s", pod, s.master(ctx, group))
+}
+
+// killMaster crashes the pod of a group's master, and waits for the pod that replaces it.
+func (s *story) killMaster(ctx context.Context, group string) {
+	pod := s.master(ctx, group)
+	s.killPod(ctx, pod)
 	s.awaitBrokerGroups(ctx)
 	next := s.master(ctx, group)
 	s.Say("the master was %s, and is %s", pod, next)
+	s.checkUnplanned(ctx, next)
+}
+
+func (s *story) deletePod(ctx context.Context, pod string) {
+	must.Get(s.run(ctx, "kubectl delete pod %s", pod))
+}
+
+// killPod sends SIGKILL to the pod's programs, because even `kubectl delete --now` begins with SIGTERM. It then deletes
+// the pod, so that the kubelet does not restart them in place.
+func (s *story) killPod(ctx context.Context, pod string) {
+	const path = "{.status.containerStatuses[*].containerID}{.status.initContainerStatuses[*].containerID}"
+	out := must.Get(s.run(ctx, "kubectl get pod %s -o jsonpath=%s", pod, path))
+	ids := strings.Fields(strings.ReplaceAll(out, "containerd://", " "))
+	must.Hold(len(ids) > 0, "%s has no container", pod)
+	for _, id := range ids {
+		must.Get(s.run(ctx, "ctr --address %s --namespace k8s.io tasks kill --signal SIGKILL %s", s.containerd, id))
+	}
+	must.Get(s.run(ctx, "kubectl delete pod %s --now", pod))
+}
+
+// checkUnplanned wants that no handover has made this pod the master.
+func (s *story) checkUnplanned(ctx context.Context, master string) {
+	found := "no election"
+	for line := range strings.Lines(must.Get(s.run(ctx, "kubectl logs %s", master))) {
+		if _, rest, ok := strings.Cut(line, " planned="); ok && strings.Contains(line, "candidate for master") {
+			found, _, _ = strings.Cut(rest, " ")
+		}
+	}
+	s.Check("the election of "+master+" after a kill was planned", found, "false", found == "false")
 }
 
 // deletePairsMasters deletes the pair's master, and kills the next. A new pod would be back before the witness is
 // needed, so the machine takes none until the other node has confirmed puts alone.
 func (s *story) deletePairsMasters(ctx context.Context) {
 	must.Get(s.tandemctl(ctx, pair, "topic create probe"))
-	for _, flags := range []string{"", "--now"} {
+	for _, kill := range []bool{false, true} {
 		pod, other := s.master(ctx, pair), "mq-"+pair+"-0"
 		if pod == other {
 			other = "mq-" + pair + "-1"
 		}
 		must.Get(s.run(ctx, "kubectl cordon node"))
-		must.Get(s.run(ctx, "kubectl delete pod %s %s", pod, flags))
+		if kill {
+			s.killPod(ctx, pod)
+		} else {
+			s.deletePod(ctx, pod)
+		}
 		s.until(ctx, "kubectl exec %s -- tandemctl put --topic probe alone", other)
 		s.Say("the master was %s; %s confirms alone", pod, other)
+		if kill {
+			s.checkUnplanned(ctx, other)
+		}
 		must.Sleep(ctx, 3*time.Second) // for the clients' messages
 		must.Get(s.run(ctx, "kubectl uncordon node"))
 		s.awaitBrokerGroups(ctx)

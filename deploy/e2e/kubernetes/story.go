@@ -39,8 +39,8 @@ type step struct {
 
 func (s *story) brokerSteps() []step {
 	return append([]step{
-		{"a master's pod is deleted", func(ctx context.Context) { s.deleteMaster(ctx, "a", "") }},
-		{"a master's pod is killed", func(ctx context.Context) { s.deleteMaster(ctx, "b", "--now") }},
+		{"a master's pod is deleted", func(ctx context.Context) { s.deleteMaster(ctx, "a") }},
+		{"a master's pod is killed", func(ctx context.Context) { s.killMaster(ctx, "b") }},
 		{"wrong upgrades", s.tryWrongUpgrades},
 		{"an upgrade adds a pair", s.addBrokerGroup},
 		{"a topic is extended to it", s.extendTopic},
