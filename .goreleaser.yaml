@@ -5,10 +5,6 @@ project_name: tandem
 snapshot:
   version_template: "{{ .Env.TANDEM_RELEASE }}"
 
-before:
-  hooks:
-    - .ci/licenses bin/licenses
-
 builds:
   - &program
     id: broker
@@ -39,7 +35,7 @@ archives:
       - {src: LICENSE, info: &file {owner: root, group: root, mode: 0o644}}
       - {src: README.md, info: *file}
       - {src: .github/SECURITY.md, info: *file}
-      - {src: bin/licenses, dst: licenses, info: *file}
+      - {src: deploy/THIRD_PARTY_LICENSES, dst: licenses/THIRD_PARTY_LICENSES, info: *file}
       - {src: deploy/config, info: *file}
       - {src: deploy/docs, info: *file}
       - {src: deploy/helm, info: *file}

@@ -17,6 +17,7 @@ RELEASE  := $(shell sed -n 's/^const Number = "\(.*\)".*$$/\1/p' pkg/version/ver
 COMMIT   := $(shell git describe --always --abbrev=8 --exclude='*' --dirty=.dirty 2>/dev/null)
 VERSION  ?= $(RELEASE)$(addprefix +,$(COMMIT))
 LDFLAGS  := -s -w -X main.version=$(VERSION)
+LICENSES := deploy/THIRD_PARTY_LICENSES
 
 BUF      := $(TOOLS)/buf-1.75.0
 LINT     := $(TOOLS)/golangci-lint-2.15.0
@@ -101,6 +102,7 @@ lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; 
 	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
 	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
 	go mod tidy -diff
+	@.ci/licenses | cmp -s - $(LICENSES) || { echo '$(LICENSES) is outdated: run make licenses and commit'; exit 1; }
 
 .PHONY: generate
 generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.
@@ -373,12 +375,17 @@ nightly-pauses: pauses ## All scenes of pauses, with brokers and with separate s
 dist: $(RELEASER) ## Archives for Linux, macOS and Windows, and their checksums, in dist/ (needs git and micromamba).
 	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
 	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
-	@rm -rf dist/*_{linux,darwin,windows}_* dist/*.json dist/config.yaml $(BIN)/licenses
+	@rm -rf dist/*_{linux,darwin,windows}_* dist/*.json dist/config.yaml
 	@ls dist/*
+
+.PHONY: licenses
+licenses: ## Collect the licenses of the linked modules for the archives and the images, after a change of go.mod.
+	@.ci/licenses >$(LICENSES)
 
 .PHONY: images
 images: ## Build the container images from bin/ (needs a Docker engine).
-	@mkdir -p $(BIN)/data
+	@mkdir -p $(BIN)/data $(BIN)/licenses
+	@install -m 644 LICENSE $(LICENSES) $(BIN)/licenses
 	@for s in $(SERVICES); do case $$s in storage | ledger) stage=storage ;; broker) stage=$$s ;; *) stage=service ;; esac; \
 	  docker build -q -f deploy/docker/Dockerfile --target $$stage --build-arg SERVICE=$$s -t tandem/$$s:latest $(BIN) >/dev/null; \
 	  docker image inspect -f '{{index .RepoTags 0}} {{.Size}} bytes' tandem/$$s:latest; done

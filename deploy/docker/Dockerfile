@@ -1,7 +1,8 @@
-# The images: a static binary and nothing else. Build context: the folder with the binaries. See make images.
+# The images: a static binary and its licenses. Build context: the folder with the binaries. See make images.
 # source.Dockerfile builds the same images from the source.
 FROM scratch AS service
 ARG SERVICE
+COPY licenses /licenses
 COPY ${SERVICE} /tandem
 # An empty folder of the user's own: a new volume that is mounted there belongs to the user too.
 COPY --chown=65532:65532 data /data

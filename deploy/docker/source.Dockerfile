@@ -9,12 +9,14 @@ ENV CGO_ENABLED=0
 # This makes the empty folder that the images copy.
 WORKDIR /out/data
 WORKDIR /src
+COPY LICENSE deploy/THIRD_PARTY_LICENSES /out/licenses/
 COPY . .
 RUN ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", "/out/", "./services/storage", "./services/configsync", \
      "./services/ledger", "./services/proxy", "./services/broker", "./services/tandemctl"]
 
 FROM scratch AS service
 ARG SERVICE
+COPY --from=programs /out/licenses /licenses
 COPY --from=programs /out/${SERVICE} /tandem
 # An empty folder of the user's own: a new volume that is mounted there belongs to the user too.
 COPY --from=programs --chown=65532:65532 /out/data /data
