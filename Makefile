@@ -22,6 +22,7 @@ LICENSES := deploy/THIRD_PARTY_LICENSES
 BUF      := $(TOOLS)/buf-1.75.0
 LINT     := $(TOOLS)/golangci-lint-2.15.0
 APIDIFF  := $(TOOLS)/apidiff-2c960c75c82f
+VULNS    := $(TOOLS)/govulncheck-1.9.0
 GRPCURL  := $(TOOLS)/grpcurl-1.9.3
 PROTODOC := $(TOOLS)/protoc-gen-doc-1.5.1
 PYGRPC   := $(TOOLS)/grpcio-tools-1.86.1
@@ -50,6 +51,8 @@ subtests = $(call either,$(foreach s,$(call items,$(2)),^Test$(1)$$$(if $(filter
 # listed first, which fails at once if a name matches none. With DRY=1 they are only listed.
 suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3) $(TESTFLAGS)
 play  = $(suite) -dry $(if $(filter 1,$(DRY)),,&& $(4) $(suite) -v)
+# A PREFIX for scenes with small disks in memory, which others than root may mount only in a namespace of their own.
+may-mount = $$([ $$(id -u) = 0 ] || ! unshare -Urm true 2>/dev/null || echo unshare -Urm)
 
 ##@ Every day
 
@@ -174,7 +177,7 @@ bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit bes
 
 .PHONY: lint-deploy
 lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts and the workflow (needs micromamba).
-	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests .ci/licenses $$(find deploy -name '*.sh')
+	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests .ci/licenses .ci/logs $$(find deploy -name '*.sh')
 	$(ACTIONS)/bin/actionlint -shellcheck $(CHARTS)/bin/shellcheck .github/workflows/*.yaml
 	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
 
@@ -240,7 +243,8 @@ SCENES ?= all
 # In pause/5, the layout is the third level of the test's name, after the form.
 .PHONY: failover-scenes
 failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
-	@$(call play,failover,$(subst /,$$//^,$(call tests,$(SCENES))),-parallel 8 -form $(FORM) $(addprefix -layout=,$(filter-out all,$(LAYOUT))))
+	@$(call play,failover,$(subst /,$$//^,$(call tests,$(SCENES))),-parallel 8 -form $(FORM) $(addprefix -layout=,$(filter-out all,$(LAYOUT))), \
+	  $(may-mount))
 
 .PHONY: pauses
 pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
@@ -253,7 +257,7 @@ procedures: build ## The manual's procedures, with the commands of its pages, on
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
-	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0))
+	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0),$(may-mount))
 
 .PHONY: ledger-scenes
 ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 6, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,purge).
@@ -277,11 +281,10 @@ delivery: build ## 1 million delayed messages and 100,000 transactions through c
 	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=delayed waiting transactions)), \
 	  -form services -duration $(DURATION))
 
-# Nodes get small disks in memory, which others than root may mount only in a namespace of their own.
 .PHONY: monitoring
 monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: silent when healthy and in a rolling restart, each alert for its fault (SCENES=healthy,outage; micromamba).
 	@$(call play,monitoring,$(call subtests,Scene,$(SCENES)),-parallel 20 -prometheus $(PROM)/bin/prometheus, \
-	  $$([ $$(id -u) = 0 ] || echo unshare -Urm))
+	  $(may-mount))
 
 S3 ?= minio
 S3_minio     := $(MINIO)/bin/minio
@@ -301,7 +304,7 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 
 ##@ Continuous integration
 
-NIGHTLY := test-portable nightly-simulate nightly-zones nightly-procedures nightly-compose nightly-pauses
+NIGHTLY := vulnerabilities test-portable nightly-simulate nightly-zones nightly-procedures nightly-compose nightly-pauses
 
 # A scene that lacks a tool fails here, where it would else be skipped.
 ci-code ci-system ci-processes $(NIGHTLY): export TANDEM_TEST_STRICT := 1
@@ -354,6 +357,9 @@ ci-processes:
 .PHONY: nightly $(NIGHTLY)
 nightly: ## What takes too long for ci: test-portable and the targets below, each also after another one has failed.
 	@code=0; for part in $(NIGHTLY); do .ci/stage $$part $(MAKE) $$part || code=1; done; exit $$code
+
+vulnerabilities: $(VULNS) ## Known vulnerabilities that the programs or pkg/ can reach, also in this version of Go (VULNDB=file:///folder).
+	$(VULNS) $(addprefix -db=,$(VULNDB)) ./services/... ./pkg/...
 
 nightly-simulate: ## The simulation with three seeds that are made from today's date (SEEDS=1-20).
 	@today=$$(date -u +%y%m%d); $(MAKE) simulate SEEDS=$(or $(SEEDS),$${today}1-$${today}3)
@@ -411,6 +417,9 @@ $(LINT):
 
 $(APIDIFF):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f && mv $(TOOLS)/apidiff $@
+
+$(VULNS):
+	@GOBIN=$(CURDIR)/$(TOOLS) go install golang.org/x/vuln/cmd/govulncheck@v1.9.0 && mv $(TOOLS)/govulncheck $@
 
 $(PROTODOC):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/pseudomuto/protoc-gen-doc/cmd/protoc-gen-doc@v1.5.1 && mv $(TOOLS)/protoc-gen-doc $@

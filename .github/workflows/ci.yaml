@@ -34,12 +34,21 @@ jobs:
         with:
           distribution: temurin
           java-version: "17"
-      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
       - name: Allow the user namespaces in which tests get a network of their own
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make ${{ matrix.target }}
+      - if: failure()
+        run: .ci/logs logs.tar.gz
+      - if: failure()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: logs-${{ matrix.target }}-${{ github.run_attempt }}
+          path: logs.tar.gz
+          if-no-files-found: ignore
+          retention-days: 14
 
   laptops:
     name: ${{ matrix.os }}

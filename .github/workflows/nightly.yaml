@@ -21,6 +21,7 @@ jobs:
       - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
         with:
           go-version: 1.26.x
+          check-latest: true # govulncheck also judges the version of Go.
       - uses: actions/setup-java@dded0888837ed1f317902acf8a20df0ad188d165 # v5.0.0
         with:
           distribution: temurin
@@ -28,3 +29,12 @@ jobs:
       - name: Allow the user namespaces in which tests get a network of their own
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make nightly
+      - if: failure()
+        run: .ci/logs logs.tar.gz
+      - if: failure()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: logs-nightly-${{ github.run_attempt }}
+          path: logs.tar.gz
+          if-no-files-found: ignore
+          retention-days: 14
