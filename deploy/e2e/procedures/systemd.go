@@ -103,7 +103,7 @@ func (u *unit) start(ctx context.Context, delay time.Duration) {
 		return
 	}
 	if u.stateDirectory != "" {
-		u.host.shell(ctx, fmt.Sprintf("install -d -o %s %s", u.user, u.stateDirectory), 0)
+		u.host.shell(ctx, fmt.Sprintf("install -d -m %s -o %s %s", u.stateDirectoryMode, u.user, u.stateDirectory), 0)
 	}
 	u.config = u.host.read(u.configFile())
 	script := fmt.Sprintf("sleep %g; exec runuser -u %s -- %s", delay.Seconds(), u.user, u.execStart)

@@ -10,13 +10,14 @@ import (
 // unitFile is what the stand-in for systemd obeys of a unit file.
 type unitFile struct {
 	execStart, user, stateDirectory string
+	stateDirectoryMode              string
 	restartsOnFailure               bool
 	stopTimeout                     time.Duration
 }
 
 // parseUnitFile refuses a key that it does not know, because the key could change how the program runs.
 func parseUnitFile(text string) (file unitFile, err error) {
-	file = unitFile{user: "root", stopTimeout: 90 * time.Second} // systemd's defaults
+	file = unitFile{user: "root", stateDirectoryMode: "0755", stopTimeout: 90 * time.Second} // systemd's defaults
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' || line[0] == '[' {
@@ -29,6 +30,8 @@ func parseUnitFile(text string) (file unitFile, err error) {
 			file.user = value
 		case "StateDirectory":
 			file.stateDirectory = "/var/lib/" + value
+		case "StateDirectoryMode":
+			file.stateDirectoryMode = value
 		case "Restart":
 			file.restartsOnFailure = value == "on-failure" || value == "always"
 		case "TimeoutStopSec":
