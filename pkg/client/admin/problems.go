@@ -52,6 +52,7 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		s.examineStorage(b, v)
 	}
 	s.examineArchive(b)
+	s.examineRetention(b)
 	for _, n := range b.ConfigSyncs {
 		s.examineConfigSync(b, n)
 	}

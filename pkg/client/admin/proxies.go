@@ -100,6 +100,7 @@ func (s *Status) examineRoute(p ProxyStatus, r *clusterv1.Route) {
 	if i < 0 {
 		return
 	}
+	s.examineListedNodes(&s.Brokers[i], p, r)
 	const remedy = "wait a few seconds after a failover; else check the proxy's `storages`, `configsyncs` and " +
 		"`brokerTls`, and read its log"
 	switch b := s.Brokers[i]; {

@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+)
+
+// This file reports settings that do harm only after a change of the master. They are notices, because they also occur
+// in the middle of a rolling restart.
+
+// masterStatus returns what the master reports, or nil without a master.
+func (b *BrokerStatus) masterStatus() *client.NodeStatus {
+	for _, v := range b.Storages {
+		if v.Addr == b.Master {
+			return v.Status
+		}
+	}
+	return nil
+}
+
+// examineRetention notes each slave whose retention differs from its master's. A standby has other peers, and may
+// keep messages for another time.
+func (s *Status) examineRetention(b *BrokerStatus) {
+	master := b.masterStatus()
+	if len(master.GetPeers()) == 0 {
+		return
+	}
+	want := cmp.Or(master.GetRetention().GetPolicy(), "off")
+	for _, v := range b.Storages {
+		got := cmp.Or(v.Status.GetRetention().GetPolicy(), "off")
+		if got != want && slices.Equal(v.Status.GetPeers(), master.GetPeers()) {
+			s.fault("RETENTION_DIFFERS", b.Name, v.Addr,
+				fmt.Sprintf("its retention (%s) differs from the master's (%s)", got, want),
+				"give all nodes of the broker group the same retention, or a new master may lack messages")
+			s.Problems[len(s.Problems)-1].Notice = true
+		}
+	}
+}
+
+// examineListedNodes notes a proxy that could not follow an automatic failover to each node. It compares only the
+// numbers of the nodes, because a proxy may know them by other names.
+func (s *Status) examineListedNodes(b *BrokerStatus, p ProxyStatus, r *clusterv1.Route) {
+	master := b.masterStatus()
+	listed, nodes := min(len(r.GetStorages()), len(r.GetConfigSyncs())), len(master.GetPeers())
+	if master.GetFailover() != nil && listed > 0 && listed < nodes {
+		s.fault("PROXY_LACKS_NODES", b.Name, p.Address,
+			fmt.Sprintf("the proxy lists only %d of the %d nodes of %s", listed, nodes, b.Name),
+			"list all nodes in its `storages` and `configsyncs`, or its clients may fail after a change of the master")
+		s.Problems[len(s.Problems)-1].Notice = true
+	}
+}

@@ -1,0 +1,45 @@
+package admin
+
+import (
+	"testing"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+)
+
+func storageWith(addr, retention string, peers ...string) StorageStatus {
+	status := &storagev1.StatusResponse{Peers: peers, Failover: &storagev1.FailoverStatus{}}
+	if retention != "" {
+		status.Retention = &storagev1.RetentionStatus{Policy: retention}
+	}
+	return StorageStatus{Storage: diagnosis.Storage{Addr: addr, Status: status}}
+}
+
+func TestStatusNotesASlaveWithAnotherRetention(t *testing.T) {
+	for retention, notices := range map[string]int{"fileReservedTime=72h": 0, "fileReservedTime=72m": 1, "": 1} {
+		s := &Status{}
+		s.examineRetention(&BrokerStatus{Master: "a", Storages: []StorageStatus{
+			storageWith("a", "fileReservedTime=72h", "a", "b", "down"), storageWith("b", retention, "a", "b", "down"),
+			storageWith("standby", "fileReservedTime=1h"), {Storage: diagnosis.Storage{Addr: "down"}},
+		}})
+		if len(s.Problems) != notices || !s.Healthy() || notices > 0 && s.Problems[0].Address != "b" {
+			t.Errorf("%q: %+v", retention, s.Problems)
+		}
+	}
+}
+
+func TestStatusNotesAProxyThatListsTooFewNodes(t *testing.T) {
+	all := []string{"a", "b", "c"}
+	for _, c := range []struct{ storages, configSyncs, notices int }{{3, 3, 0}, {1, 3, 1}, {3, 2, 1}} {
+		s := &Status{Brokers: []BrokerStatus{
+			{Name: "orders", Master: "a", Storages: []StorageStatus{storageWith("a", "", all...)}},
+		}}
+		s.examineRoute(ProxyStatus{Address: "p:1"}, &clusterv1.Route{
+			Name: "orders", HasMaster: true, Storages: all[:c.storages], ConfigSyncs: all[:c.configSyncs],
+		})
+		if len(s.Problems) != c.notices || !s.Healthy() {
+			t.Errorf("%+v: %+v", c, s.Problems)
+		}
+	}
+}
