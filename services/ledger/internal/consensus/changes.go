@@ -11,37 +11,40 @@ import (
 // ChangeKind says what a Change does.
 type ChangeKind uint8
 
-// Kinds of changes. Each alters one member, so that every majority of the new voters overlaps every one of the old.
+// These are the kinds of changes. Each affects one member, so that every majority of the new voters overlaps every
+// majority of the old voters.
 const (
-	Add     ChangeKind = iota + 1 // as a non-voter
-	Promote                       // a non-voter that has caught up
-	Remove
-	Update // its address
+	Add     ChangeKind = iota + 1 // Add adds a node as a non-voter.
+	Promote                       // Promote makes a voter of a non-voter that has caught up.
+	Remove                        // Remove removes a voter or a non-voter.
+	Update                        // Update changes a member's address.
 )
 
-// Change is an operator's order.
+// Change is an operator's request to change the members of the group.
 type Change struct {
 	Kind ChangeKind
-	// BasedOn is the index of the record that the operator saw. So an order that is repeated, or that crosses another
-	// one, is refused.
+	// BasedOn is the index of the membership record that the operator saw. The change is refused if that record is no
+	// longer the newest, which catches duplicate and concurrent requests.
 	BasedOn raft.Index
 	ID      raft.NodeID
-	Key     raft.Key // Add: as Enlisted returned it on that node
-	Address string   // Add, Update
+	// Key is used by Add. It is the key that Enlisted has returned on the new node.
+	Key raft.Key
+	// Address is used by Add and Update.
+	Address string
 }
 
-// Errors of a change. Nothing was changed.
+// CheckChange and ChangeMembers return these errors. Each means that the members are unchanged.
 var (
 	ErrNotLeader    = errors.New("consensus: only the leader changes members")
-	ErrUnsettled    = errors.New("consensus: the last change or the leader's no-op is not committed, or a transfer runs")
-	ErrOutdated     = errors.New("consensus: the members have changed since")
-	ErrIDInUse      = errors.New("consensus: a member has this id")
+	ErrUnsettled    = errors.New("consensus: a membership change or a change of the leader is still in progress")
+	ErrOutdated     = errors.New("consensus: the members have changed since they were listed")
+	ErrIDInUse      = errors.New("consensus: a member already has this id")
 	ErrAddressInUse = errors.New("consensus: another member has this address")
 	ErrNoMember     = errors.New("consensus: no member has this id")
 	ErrIsVoter      = errors.New("consensus: the member is a voter already")
 	ErrBehind       = errors.New("consensus: the member has not caught up")
-	ErrTooMany      = errors.New("consensus: the group or its record would be too large")
-	ErrNoMajority   = errors.New("consensus: no majority of the new voters takes entries")
+	ErrTooMany      = errors.New("consensus: the group would have too many members, or their list would be too large")
+	ErrNoMajority   = errors.New("consensus: after the change, no majority of the voters could store entries")
 	ErrIsLeader     = errors.New("consensus: the leader must hand over before it is removed")
 )
 
@@ -52,7 +55,8 @@ func (c *Core) CheckChange(now raft.Ticks, ch Change) error {
 	return err
 }
 
-// ChangeMembers appends the record that results from a change. It is in force at once, and stays if it is committed.
+// ChangeMembers appends the membership record that results from a change, and returns it. The record takes effect at
+// once, but a later leader may truncate it unless it is committed.
 func (c *Core) ChangeMembers(now raft.Ticks, ch Change) (*raft.Record, error) {
 	c.clock(now)
 	e, err := c.plan(ch)
@@ -63,12 +67,12 @@ func (c *Core) ChangeMembers(now raft.Ticks, ch Change) (*raft.Record, error) {
 	return e.Record, nil
 }
 
-// plan makes the entry of a change.
+// plan validates a change, and returns the entry that holds the resulting membership record.
 func (c *Core) plan(ch Change) (raft.Entry, error) {
 	switch {
 	case c.role != Leader:
 		return raft.Entry{}, ErrNotLeader
-	case c.committed < c.termStart: // a change of an earlier leader may stand in another log
+	case c.committed < c.termStart: // Another log may still hold an uncommitted change of an earlier leader.
 		return raft.Entry{}, ErrUnsettled
 	case !c.recordCommitted():
 		return raft.Entry{}, ErrUnsettled
@@ -88,7 +92,8 @@ func (c *Core) plan(ch Change) (raft.Entry, error) {
 	switch {
 	case len(members) > maxPeers || payload == nil:
 		return raft.Entry{}, ErrTooMany
-	case !c.couldCommit(r) && c.now-c.leadsSince < c.cfg.ElectionMin: // the first answers may be on their way
+	case !c.couldCommit(r) && c.now-c.leadsSince < c.cfg.ElectionMin:
+		// The leader is new, and the first answers of its followers may still be on their way.
 		return raft.Entry{}, ErrUnsettled
 	case !c.couldCommit(r):
 		return raft.Entry{}, ErrNoMajority
@@ -131,8 +136,8 @@ func (c *Core) changed(ch Change) ([]raft.Member, error) {
 	return members, nil
 }
 
-// couldCommit says whether a majority of a record's voters would take it now. No change can undo a record that is not
-// committed, and no entry is committed after it.
+// couldCommit reports whether a majority of the voters in r is able to store entries now. Without such a majority the
+// group would be stuck: neither r nor any later entry could be committed, and no further change could undo r.
 func (c *Core) couldCommit(r *raft.Record) bool {
 	able := 0
 	for _, m := range r.Members {
@@ -143,24 +148,31 @@ func (c *Core) couldCommit(r *raft.Record) bool {
 	return able > r.Voters()/2
 }
 
-// SetFull says whether this node's disk lacks room for entries. Its answers to heartbeats report that to the leader.
+// SetFull tells the core whether this node's disk lacks room for entries. The node reports that to the leader in its
+// answers to heartbeats.
 func (c *Core) SetFull(full bool) { c.full = full }
 
-// takesEntries says whether a follower answers, has room, and is not stuck for another reason.
+// takesEntries reports whether a follower is able to store entries: it answers, its disk has room, and it keeps up with
+// the commit index.
 func (c *Core) takesEntries(d *member) bool {
 	return c.answers(d) && !d.Full && c.now-d.goalAt <= c.cfg.ElectionMin
 }
 
-// answers says whether a follower has lately answered this leader, with all that it has promised.
+// answers reports whether a follower has answered this leader within ElectionMin. A follower that is recovering, or
+// whose committed entries conflict with the leader's log, does not count.
 func (c *Core) answers(d *member) bool {
 	return !d.Learner && !d.Conflicts && d.Round > 0 && d.LastAnswer > c.now-c.cfg.ElectionMin
 }
 
-// pace is how well a follower keeps up. A count of entries would not do: a busy group commits thousands at once.
+// pace tracks how well a follower keeps up with the commit index. It measures the lag in time rather than in entries,
+// because a busy group commits thousands of entries at once.
 type pace struct {
-	goal     raft.Index // the commit index at goalAt
-	goalAt   raft.Ticks
-	behindAt raft.Ticks // when it was last silent or full, or lacked what had been committed for ElectionMin
+	// goal is the commit index as it was at the time goalAt. Both are renewed whenever the follower reaches the goal.
+	goal   raft.Index
+	goalAt raft.Ticks
+	// behindAt is the last time at which the follower did not answer, had a full disk, or had been short of its goal
+	// for longer than ElectionMin.
+	behindAt raft.Ticks
 }
 
 func (c *Core) notePace(d *member) {
@@ -172,14 +184,15 @@ func (c *Core) notePace(d *member) {
 	}
 }
 
-// caughtUp says whether a follower has kept up for so long that commits may wait for it.
+// caughtUp reports whether a follower has kept up for at least ElectionMax, so that it can become a voter without
+// delaying commits.
 func (c *Core) caughtUp(d *member) bool {
 	return c.takesEntries(d) && c.now-d.behindAt >= c.cfg.ElectionMax
 }
 
-// Enlisted returns the hard state with which this node can be added to a group: under a new key, for which it has
-// promised nothing, so that it needs no rejoin. One that it has got from that group before is kept. ok is false when
-// the node is not empty. The caller saves the state, and then calls Begin.
+// Enlisted returns the hard state with which this node can be added to a group. The state has a new key. The node has
+// promised nothing under that key, so it needs no rejoin. If the node was already enlisted for this group, it keeps its
+// key. ok is false if the node is not empty. The caller must save the state and then call Begin.
 func (c *Core) Enlisted(group raft.Identity, g raft.Generation) (h raft.HardState, ok bool) {
 	h = c.hard
 	switch {

@@ -8,46 +8,68 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Errors of New. Each means that the node must not start.
+// New returns these errors. Each means that the node must not start.
 var (
-	ErrConfig = errors.New("consensus: configuration cannot work")
-	ErrPeers  = errors.New("consensus: peer list is empty, too long, holds a node twice or lacks this node")
-	ErrStart  = errors.New("consensus: state on disk contradicts itself")
+	ErrConfig = errors.New("consensus: a timeout or limit is out of range, or Config.Random is nil")
+	ErrPeers  = errors.New("consensus: the peer list is too long, has an empty or duplicate id, or lacks this node")
+	ErrStart  = errors.New("consensus: the saved term, vote, commit index and log are inconsistent")
 )
 
 const maxPeers = raft.MaxMembers
 
-// Config of a Core. Every limit but CommitDelay and ThrottlePoint must be positive.
+// Config configures a Core. All durations and limits must be positive, except that CommitDelay, ThrottlePoint and
+// LeaseMargin may be 0.
 type Config struct {
 	push.Limits
 
-	ID    raft.NodeID
-	Peers []raft.NodeID // the members that the group began with; a node without a vote takes its leader's list
-	// Addresses of Peers, which go into the first record.
+	ID raft.NodeID
+	// Peers lists the group's initial members, including this node. A recovering node replaces the list with its
+	// leader's list.
+	Peers []raft.NodeID
+	// Addresses maps each of Peers to its address. The addresses are copied into the first membership record.
 	Addresses map[raft.NodeID]string
-	// Encode makes the payload of a record's entry; nil: it is too large. Only changes of members need it.
+	// Encode returns the payload of the entry that holds a membership record, or nil if the record is too large. Only
+	// membership changes need it.
 	Encode func(*raft.Record) []byte
-	// Priority of members (DLedger's preferredLeaderIds): a leader hands over to one of a higher number that has caught up.
-	// A member that is not named has 0. The same on all members.
+	// Priority ranks the members as leaders, like DLedger's preferredLeaderIds. A leader hands over to a member with a
+	// higher priority once that member has caught up. A member that is not listed has the priority 0. All members must
+	// have the same map.
 	Priority map[raft.NodeID]int
 
-	ElectionMin, ElectionMax raft.Ticks // a follower waits for a random time between; no member votes before ElectionMin
-	Heartbeat                raft.Ticks // between heartbeats; at most a third of ElectionMin
-	LeaseMargin              raft.Ticks // how much sooner than ElectionMin the lease ends, for clocks that differ; ElectionMin: no lease
-	TransferTimeout          raft.Ticks
-	PriorityInterval         raft.Ticks // between looks for a better leader
+	// ElectionMin and ElectionMax bound the random time for which a follower waits for the leader before it starts an
+	// election. A member also refuses to vote for ElectionMin after it has heard from a leader.
+	ElectionMin, ElectionMax raft.Ticks
+	// Heartbeat is the interval between heartbeats. It must be at most a third of ElectionMin.
+	Heartbeat raft.Ticks
+	// LeaseMargin allows for clocks that run at different rates: a lease lasts for ElectionMin - LeaseMargin. A margin
+	// equal to ElectionMin turns leases off.
+	LeaseMargin raft.Ticks
+	// TransferTimeout is how long a leader waits for the target of a leadership transfer to take over.
+	TransferTimeout raft.Ticks
+	// PriorityInterval is how often a leader looks for a member with a higher priority.
+	PriorityInterval raft.Ticks
 
-	MaxTransferLag  raft.Index // entries a transfer's target may lack
-	MaxUncommitted  raft.Index // entries behind the commit index before proposals are refused
-	MaxPendingBytes int64      // in one Ready
-	MaxEntryBytes   int        //
-	MaxPendingReads int        //
-	NoOpBytes       int        // what the entry that opens a term takes in the log
+	// MaxTransferLag is the most entries that the target of a leadership transfer may lack when the transfer begins.
+	MaxTransferLag raft.Index
+	// MaxUncommitted is the most uncommitted entries that a leader may have. It refuses further proposals.
+	MaxUncommitted raft.Index
+	// MaxPendingBytes is the size of unwritten entries above which proposals and Appends are refused. It thereby limits
+	// the entries of one Ready.
+	MaxPendingBytes int64
+	// MaxEntryBytes is the largest size of an entry, including its header.
+	MaxEntryBytes int
+	// MaxPendingReads is the most reads that may wait on a leader.
+	MaxPendingReads int
+	// NoOpBytes is the size in the log of the no-op entry that opens a term.
+	NoOpBytes int
 
-	Random Source // seeded anew at every start: it also distinguishes the incarnations of a node
+	// Random must be seeded differently at every start, because it also supplies the number that distinguishes one
+	// start of the node from another.
+	Random Source
 }
 
-// DefaultConfig has DLedger's limits where it has them and times in milliseconds that suit a local network.
+// DefaultConfig returns a configuration whose times are in milliseconds and suit a local network. It uses DLedger's
+// limits where DLedger has them.
 func DefaultConfig(id raft.NodeID, peers []raft.NodeID, random Source) Config {
 	return Config{
 		ID: id, Peers: peers, Random: random,
@@ -81,7 +103,7 @@ func (c *Config) check() error {
 	return nil
 }
 
-// founders returns Peers as a record.
+// founders returns the initial members, Peers, as a membership record in which all are voters.
 func (c *Config) founders() *raft.Record {
 	r := &raft.Record{}
 	for _, id := range slices.Sorted(slices.Values(c.Peers)) {

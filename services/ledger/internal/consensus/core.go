@@ -8,8 +8,9 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Core is one member's state machine: what DLedger spreads over MemberState, DLedgerLeaderElector and DLedgerEntryPusher.
-// It is not safe for concurrent use: one goroutine owns it and drives it as doc.go says.
+// Core is the Raft state machine of one member. It combines DLedger's MemberState, DLedgerLeaderElector and
+// DLedgerEntryPusher. It is not safe for concurrent use: one goroutine owns it, and drives it as the package comment
+// describes.
 type Core struct {
 	cfg   Config
 	store push.Log
@@ -19,38 +20,51 @@ type Core struct {
 	reads
 	rejoin
 	records
-	peers []*member // the others, as the newest record has them
+	// peers holds all members of the newest membership record except this node.
+	peers []*member
 
-	now         raft.Ticks
-	incarnation uint64 // distinguishes answers to this start of the node from answers to an earlier one
+	// now is the latest time that an input has carried. It never decreases.
+	now raft.Ticks
+	// incarnation is a random number that identifies this start of the node. Messages carry it as their Nonce, so that
+	// those meant for an earlier start can be recognized.
+	incarnation uint64
 
 	view     push.View
 	out      output
 	flush    flushState
 	alarms   []Alarm
 	counters Counters
-	busy     bool // between Ready and Advance
+	// busy is true between Ready and Advance, when the core accepts no input.
+	busy bool
 }
 
-// output gathers what the next Ready carries.
+// output collects the work that the next Ready hands to the driver.
 type output struct {
-	learned    *raft.Record
+	// learned holds the initial members if they were learned from the leader and have yet to be saved.
+	learned *raft.Record
+	// hardDirty is true if the hard state has changed since the last Ready.
 	hardDirty  bool
 	truncation *Truncation
-	pending    []raft.Entry // not written yet; the first is written+1
-	bytes      int64        // what they take
-	written    raft.Index   // last entry in the entry log, flushed or not
-	messages   []raft.Message
-	promises   []raft.Message
-	reads      []ReadState
-	published  raft.Index
-	soft       SoftState
-	hardCopy   raft.HardState
-	softCopy   SoftState
+	// pending holds the entries that have yet to be written. The first has the index written+1.
+	pending []raft.Entry
+	// bytes is the size of the entries that were added to pending since the last Advance.
+	bytes int64
+	// written is the index of the last entry in the driver's log, whether it is flushed or not.
+	written  raft.Index
+	messages []raft.Message
+	promises []raft.Message
+	reads    []ReadState
+	// published is the commit index of the last completed Ready.
+	published raft.Index
+	// soft is the SoftState that was last reported to the driver.
+	soft SoftState
+	// hardCopy and softCopy are the values that a Ready points to. They save an allocation for each Ready.
+	hardCopy raft.HardState
+	softCopy SoftState
 }
 
-// New makes the core of a node that found s on its disk, at the moment now. It begins as a follower that grants no vote for
-// ElectionMin, as it may have promised it before it stopped.
+// New creates a core from the state s that the node found on its disk. The core begins as a follower. It grants no vote
+// for ElectionMin after now, because a leader's lease may still rely on an answer that the node gave before it stopped.
 func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -62,7 +76,7 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	}
 	c := &Core{cfg: cfg, store: store, now: now, incarnation: cfg.Random.Uint64()}
 	c.memberState = memberState{hard: s.HardState, log: log, committed: max(s.Committed, s.Base.Index)}
-	c.hard.Term = max(s.Term, log.End().Term) // a wiped hard state beside a log
+	c.hard.Term = max(s.Term, log.End().Term) // The hard state may have been lost while the log survived.
 	c.matched, c.flush.durable = raft.NoIndex, s.Last
 	c.RaiseFloor(s.Floor)
 	c.out.written, c.out.published = s.Last, raft.NoIndex
@@ -75,8 +89,9 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	return c, nil
 }
 
-// Step takes a message in. now must have been read after the message arrived. A message that is refused changed nothing,
-// except that a higher term is always taken over.
+// Step handles a message from another member. The caller must have read now after the message arrived. Step returns OK,
+// or the reason why the message was refused. A refused message never changes the log, but it may still raise the node's
+// term.
 func (c *Core) Step(now raft.Ticks, m raft.Message) raft.Reason {
 	c.clock(now)
 	r := c.step(&m)
@@ -138,14 +153,15 @@ func (c *Core) step(m *raft.Message) raft.Reason {
 	case raft.ReadIndex:
 		return c.onReadIndex(m)
 	default:
-		if higher { // the news was the term
+		if higher { // The answer has only told this node of a higher term, which meetTerm has adopted.
 			return raft.OK
 		}
 		return c.onAnswer(m)
 	}
 }
 
-// admit refuses what cannot be right whatever the state. No term is taken from such a message.
+// admit refuses a message that is malformed, or has the wrong sender or receiver. The term of such a message is not
+// adopted.
 func (c *Core) admit(m *raft.Message) raft.Reason {
 	if !m.Type.Valid() {
 		return raft.BadMessage
@@ -179,7 +195,8 @@ func (c *Core) admitBatch(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// Tick lets time pass. Call it a few times per Heartbeat.
+// Tick advances the time, and starts the heartbeats and elections that are due. Call it a few times in each Heartbeat
+// interval.
 func (c *Core) Tick(now raft.Ticks) {
 	c.clock(now)
 	switch {
@@ -197,9 +214,9 @@ func (c *Core) Tick(now raft.Ticks) {
 	}
 }
 
-// Propose appends a client's entries to a leader's log: all or none. Index and Term of the entries are filled in; the
-// result names the first. They are committed when Committed reaches them while this leadership lasts; after its end their
-// fate is unknown.
+// Propose appends a client's entries to the leader's log, either all or none. It fills in their Index and Term, and
+// returns the position of the first. The entries are committed if Committed reaches them during this leadership. If the
+// leadership ends before that, their outcome is unknown.
 func (c *Core) Propose(now raft.Ticks, batch []raft.Entry) (raft.Mark, raft.Reason) {
 	c.clock(now)
 	bytes := int64(0)
@@ -229,8 +246,9 @@ func (c *Core) Propose(now raft.Ticks, batch []raft.Entry) (raft.Mark, raft.Reas
 	return first, raft.OK
 }
 
-// Ready hands out the work that has gathered. Nothing but Advance may be called until it is done. Call it after every
-// batch of inputs, ticks too: retries and batches are made here.
+// Ready returns the work that has accumulated for the driver. The core accepts no input until the driver has done that
+// work and called Advance. Call Ready after every batch of inputs, including ticks, because it also creates the
+// leader's pushes and retries.
 func (c *Core) Ready() Ready {
 	c.clock(c.now)
 	c.tryRejoin()
@@ -258,22 +276,22 @@ func (c *Core) Ready() Ready {
 	return r
 }
 
-// Empty says that a Ready asks for nothing. Advance must be called all the same.
+// Empty reports whether r contains no work. The driver must call Advance even for an empty Ready.
 func (c *Core) Empty(r *Ready) bool {
 	return r.HardState == nil && r.Truncation == nil && r.Soft == nil && len(r.Entries)+len(r.Messages)+len(r.Promises)+len(r.Reads)+len(r.Alarms) == 0 &&
 		r.Learned == nil && !r.Flush && r.Committed == c.out.published
 }
 
-// Advance says that the last Ready was done: written, sent and published. Its flush may come later.
+// Advance tells the core that the last Ready has been written, sent and published. Its flush may end later.
 func (c *Core) Advance() {
 	if !c.busy {
-		panic("consensus: Advance without Ready: the driver's order is broken and promises may be false")
+		panic("consensus: Advance was called without a preceding Ready")
 	}
 	c.busy = false
 	o := &c.out
 	o.learned, o.hardDirty, o.truncation, o.bytes = nil, false, nil, 0
 	o.written, o.published = c.log.Last, c.Committed()
-	clear(o.pending) // lets the payloads go
+	clear(o.pending) // This lets the payloads be garbage collected.
 	clear(o.messages)
 	clear(o.promises)
 	o.pending, o.messages, o.promises, o.reads = o.pending[:0], o.messages[:0], o.promises[:0], o.reads[:0]
@@ -284,10 +302,10 @@ func (c *Core) Advance() {
 	}
 }
 
-// clock moves the node's time, never back.
+// clock advances the core's time to now, but never moves it back. It panics between Ready and Advance.
 func (c *Core) clock(now raft.Ticks) {
 	if c.busy {
-		panic("consensus: input between Ready and Advance: the driver's order is broken and promises may be false")
+		panic("consensus: the core got an input between Ready and Advance")
 	}
 	c.now = max(c.now, now)
 }
@@ -306,14 +324,15 @@ func (c *Core) peer(id raft.NodeID) *member {
 	return nil
 }
 
-// send puts a leader's message out at once: it promises nothing that is not on disk already.
+// send queues a message for the next Ready without waiting for a flush. Messages that depend on durable state must use
+// promise instead.
 func (c *Core) send(to raft.NodeID, m raft.Message) {
 	c.stamp(&m, to)
 	m.Term = c.hard.Term
 	c.out.messages = append(c.out.messages, m)
 }
 
-// answer answers q with a.
+// answer sends a as the answer to the request q. It fills in the type, and the fields that an answer repeats.
 func (c *Core) answer(q *raft.Message, a raft.Message) {
 	a.Type, a.Seq, a.Round, a.Sent, a.Nonce, a.ReadID = q.Type.Answer(), q.Seq, q.Round, q.Sent, q.Nonce, q.ReadID
 	a.FromKey, a.ToKey = q.ToKey, q.FromKey

@@ -2,18 +2,24 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Counters counts since New.
+// Counters holds the numbers of events since the core was created.
 type Counters struct {
-	Refused   [raft.NumReasons]uint64 // by Reason
-	Repeated  uint64                  // batches of which nothing was new
-	Overlaps  uint64                  // batches of which a part was new
-	Elections uint64                  // begun with a vote for itself
-	Retries   uint64                  // pushes that were not answered in time
+	// Refused counts the refused messages and requests by their reason.
+	Refused [raft.NumReasons]uint64
+	// Repeated counts the received Appends whose entries were all in the log already.
+	Repeated uint64
+	// Overlaps counts the received Appends that had both known and new entries.
+	Overlaps uint64
+	// Elections counts the elections that this node has started, without pre-votes.
+	Elections uint64
+	// Retries counts the pushes that were not answered in time.
+	Retries uint64
 }
 
-const maxAlarms = 16 // of one round; more are only counted
+// maxAlarms is the most alarms in one Ready. Further ones appear only in the Counters.
+const maxAlarms = 16
 
-// refuse counts and, where an operator must know, raises the alarm.
+// refuse counts a refused message. If the reason shows that Raft's guarantees were violated, it also raises an Alarm.
 func (c *Core) refuse(r raft.Reason, m *raft.Message) {
 	c.counters.Refused[r]++
 	if m.FromLeader() && (r == raft.CommittedConflict || r == raft.TruncateCommitted) {

@@ -1,10 +1,10 @@
-// Package consensus decides who leads a ledger and which of its entries are committed. It is Raft with the structure and names
-// of DLedger.
+// Package consensus decides which node leads a ledger and which of its entries are committed. It implements Raft, with
+// the structure and the names of DLedger.
 //
-// It is a pure state machine. Inputs are messages (Step), the passing of time (Tick) and requests of clients (Propose, Read,
-// Transfer, Purge), each with the time of the caller's monotonic clock. The output is a Ready. The package does no I/O, starts
-// no goroutine, reads no clock and takes its randomness from Config.Random. It keeps only the sizes and terms of entries, as
-// runs of equal terms. Payloads pass through.
+// The Core is a pure state machine. Its inputs are messages (Step), the passing of time (Tick) and requests of clients
+// (Propose, Read, Transfer, Purge). Each input comes with the time of the caller's monotonic clock. Its output is a
+// Ready. The package does no I/O, starts no goroutine, reads no clock and takes its randomness from Config.Random. The
+// core remembers the terms of entries, and passes their payloads on without reading them.
 //
 //	              silence for ElectionMin..ElectionMax          a quorum would vote        a quorum votes
 //	FOLLOWER ───────────────────────────────▶ PRE_CANDIDATE ────────────────▶ CANDIDATE ──────────────▶ LEADER
@@ -12,145 +12,184 @@
 //	 │  └─────────────────────────────────────────┼────────────▶─────────────────┘                          │
 //	 └──── a leader of the term, a higher term ───┴─────────────────────────────── no quorum answers ◀──────┘
 //
-// A leader has one push.Dispatcher (EntryDispatcher) per follower. The types that all share are in package raft.
+// A leader has one push.Dispatcher (DLedger's EntryDispatcher) for each follower. Package raft has the shared types.
+//
+// # Vocabulary
+//
+//   - The driver is the code that owns a Core and does its I/O. In production, that is package node.
+//   - A push is a replication message from the leader: COMPARE, TRUNCATE, APPEND or COMMIT.
+//   - A promise is a message, such as a vote or an acknowledgement, that may be sent only after the state that it
+//     reports is durable.
+//   - A record is a membership record (raft.Record), which Raft calls a configuration.
+//   - The initial members are the members before the first record. The code calls them founders. They are not to be
+//     confused with the founder of a generation, which is a single node (see Generations).
+//   - A recovering node may have lost votes or entries, so it counts for no quorum. Its HardState.Voter is false, and
+//     its answers have Learner set. A non-voter is different: that is a role that a record assigns.
+//   - A blank node is a recovering node that has neither a term nor entries.
+//   - An incarnation is one start of a node's process.
+//   - The base of a log is the entry just before its first entry. A purge removes old entries and advances the base.
 //
 // # The driver
 //
 // One goroutine owns a Core and repeats:
 //
-//  1. Take what is in the inbox, then read the clock, then call Step, Tick, Propose and so on with it. The order matters: leases
-//     rest on the clock being read after the input came. It must be monotonic and go on while the machine sleeps
-//     (CLOCK_BOOTTIME); clocks may differ in rate by half of LeaseMargin / ElectionMin. Messages come before ticks, so that a
-//     node that was paused handles waiting messages before it concludes that the leader is gone.
+//  1. Take the inputs from the inbox, then read the clock, then pass both to Step, Tick, Propose and so on. Leases are
+//     safe only if the clock is read after the input has arrived. Pass messages before ticks, so that a node that was
+//     paused handles the waiting messages before it concludes that the leader is gone.
 //  2. Call Ready.
-//  3. Save: Learned and HardState, synced, for a log above its term is refused at start; then Truncation, synced;
-//     then write Entries.
-//  4. Send Messages and Promises. An Append only names its entries. A transport that reads them later must drop the
-//     message if the log was truncated since.
-//  5. Publish Committed, Reads and Soft, log Alarms; on a change of Soft.Term or Role end the waits of the
-//     leadership that is over.
+//  3. Save and sync Learned and HardState. Then carry out and sync Truncation. Then write Entries. The hard state comes
+//     first because New refuses a voter whose log has a higher term than its hard state.
+//  4. Send Messages and Promises. An Append names its entries but does not contain them. A transport that reads the
+//     entries later must drop the message if the log has been truncated in the meantime.
+//  5. Publish Committed, Reads and Soft, and log Alarms. If Soft.Term or Soft.Role has changed, fail the requests that
+//     are waiting for a commit in the leadership that has ended.
 //  6. Call Advance.
-//  7. If the Ready says Flush, begin to sync the entries. Go on with 2 until Empty.
+//  7. If Ready.Flush is set, begin to sync the entries. Repeat from step 2 until Empty returns true.
 //
-// The sync runs beside these steps, and its end is an input like the others (Flushed). Until then its entries count for
-// nothing here: the core holds back acks and votes, and neither commits nor publishes the entries. A leader does push
-// them, so that all members flush at the same time. A failed write or sync ends the node, without a retry.
+// The sync runs concurrently with these steps, and the driver reports its end by calling Flushed. Until then the core
+// holds back acknowledgements and votes, and neither commits nor publishes the unsynced entries. A leader does push
+// these entries, so that all members flush at the same time. A write that finds the disk full may be repeated. After
+// any other failure of a write or a sync, the node must stop.
+//
+// The clock must be monotonic, and must keep running while the machine sleeps (CLOCK_BOOTTIME). The rates of the
+// members' clocks may differ by half of the fraction LeaseMargin / ElectionMin.
 //
 // Messages may be lost, late, repeated and reordered.
 //
-// With flush: async the driver calls Flushed at once, and after the machine went down
-// (not only the process) the node must be started with Voter false. At start the driver syncs what it found before New, for
-// COMPARE will promise it; Committed above Last, falling terms and a peer list without the node are refused.
+// With the setting "flush: async", the driver calls Flushed without waiting for the disk. Such a node can lose
+// acknowledged entries when its machine goes down, so it must then be started with HardState.Voter false.
+//
+// At a start, the driver must sync the log before it calls New, because answers to COMPARE report the entries as
+// durable. New refuses a commit index beyond the last entry, terms that decrease, and a peer list that lacks the node.
 //
 // # The rules
 //
-//	rule                                         Raft            DLedger (its section)             here
-//	one vote a term, saved before it counts      5.2             not synced, errors dropped (11)   election.go; Promises
-//	votes only for logs as new as one's own      5.4.1           handleVote                        upToDate
-//	a leader commits by counting only own-term   5.4.2, fig. 8   any term, no no-op (6.4)          advanceCommit, becomeLeader
-//	entries; a no-op opens each term
-//	logs that share (index, term) share all      5.3             compares full entries, one by    Lineage.Floor, push
-//	before: found by term hints                                  one (6.2)
-//	only TRUNCATE removes entries, and never     -               no guard (3), any sender (7)      onTruncate
-//	committed ones, nor those that this term's
-//	leader is known to have
-//	commit follows min(leader's, what matches)   5.3             capped to the end only (6.3)      commitTo
-//	acks count for a term however late; refusals -               no sequence (11)                  Dispatcher.Seq
-//	only for the exchange they answer
-//	no push waits in a map: what does not fit is -               writeRequestMap (6.3)             nack
-//	refused with the place where it would
-//	pre-vote, no vote while a leader is alive    thesis 9.6      none                              preCampaign, leaderAlive
-//	a leader without a quorum steps down         thesis 6.2      after 6 s                         tickLeader
-//	reads by a round of heartbeats, or a lease   thesis 6.4      none: get answers anything (9)    readindex.go
-//	transfer, with a limit to the lag            thesis 3.10     5.4                               transfer.go
-//	a push quota, but not for a follower that a  -               also for that follower            markNeeded
-//	commit or a transfer needs
+// Each rule below names the code that implements it, and says where DLedger differs. "Paper" refers to the Raft paper,
+// "In Search of an Understandable Consensus Algorithm". "Thesis" refers to Diego Ongaro's dissertation, "Consensus:
+// Bridging Theory and Practice".
 //
-// A lease relies on followers that start no election and grant no vote for ElectionMin after a message of the leader. TakeLeadership
-// breaks that, and may arrive late, so a leader that has sent it uses no lease for the rest of its term. A node that starts also
-// waits for ElectionMin, as it may have answered a leader before. Its answers report how long it still waits.
+//   - A node votes once in a term, and saves the vote before it sends it (paper 5.2; grant, Ready.Promises). DLedger
+//     does not sync the vote, and ignores errors when it saves it.
+//   - A node votes only for a candidate whose log is at least as up to date as its own (paper 5.4.1; upToDate). DLedger
+//     checks this in handleVote.
+//   - A leader commits by counting replicas only for entries of its own term, and opens each term with a no-op (paper
+//     5.4.2 and figure 8; advanceCommit, becomeLeader). DLedger counts entries of any term, and has no no-op.
+//   - Two logs that share an index and its term are equal up to that entry. The leader finds the last common entry by
+//     skipping whole terms (paper 5.3; Lineage.Floor, package push). DLedger compares complete entries, one by one.
+//   - Only TRUNCATE removes entries from the end of a log. It never removes committed entries, or entries that the
+//     current leader is known to have (onTruncate). DLedger has no such check, and accepts TRUNCATE from any sender.
+//   - A follower commits only as far as its log is known to match the leader's log (paper 5.3; commitTo). DLedger
+//     limits the commit index only to the end of the follower's log.
+//   - An acknowledgement is valid for its whole term, but a refusal only for the exchange that it answers
+//     (Dispatcher.Seq). DLedger does not number its exchanges.
+//   - A follower refuses a push that does not fit its log, and tells the leader where to continue (nack). DLedger parks
+//     such a push in writeRequestMap.
+//   - A pre-vote precedes an election, and a node grants no vote while its leader is alive (thesis 9.6; preCampaign,
+//     leaderAlive). DLedger has neither rule.
+//   - A leader that cannot reach a quorum steps down (thesis 6.2; tickLeader). DLedger does so after 6 seconds.
+//   - A read is confirmed by a round of heartbeats or by a lease (thesis 6.4; readindex.go). DLedger's get returns any
+//     entry, committed or not.
+//   - Leadership is transferred only to a member with a limited lag (thesis 3.10; transfer.go).
+//   - The push quota does not apply to a follower that a commit or a transfer needs (markNeeded). DLedger limits that
+//     follower too.
+//
+// A lease relies on the followers: for ElectionMin after a message from the leader, they neither start an election nor
+// grant a vote. Each answer to a heartbeat reports the length of that period. A node that starts also waits for
+// ElectionMin, because it may have answered a leader just before it stopped. TakeLeadership overrides the waiting
+// period and may arrive late, so a leader that has sent it uses no lease for the rest of its term.
 //
 // # Wiped nodes
 //
-// A node without a hard state is not a voter: its votes and acks from before it was wiped are unknown. Only an operator's
-// bootstrap makes it a voter at once. Otherwise it follows, and nothing it answers counts for a quorum.
+// A node without a hard state is recovering, because nobody knows which votes and acknowledgements it gave before its
+// disk was wiped. It follows the leader, but its answers count for no quorum. Only an operator can make it a voter at
+// once, by a bootstrap or by adding it as a new member.
 //
-// It becomes a voter again as follows. Every Heartbeat it asks all members for their terms (Rejoin). It waits until all have
-// answered, and a leader whose term is no lower than any of the answers has reported the end of its log. When its own log
-// matches up to that end and is on its disk, it saves a vote for that leader and is a voter.
+// Otherwise the node regains its vote by a rejoin. At every Heartbeat interval, it asks all members for their terms. It
+// waits until all of them have answered, and until a leader whose term is at least as high as every answer has reported
+// its last index. When the node's log is durable and matches the leader's log up to that index, the node saves a vote
+// for that leader and is a voter again.
 //
 // This is safe for two reasons:
 //
-//   - A candidate that may still use a vote of the wiped node reports its own term. So no such vote is of a higher term than the
-//     leader's.
-//   - Every quorum that committed an entry with the wiped node's help has another member that reports a term no lower than the
-//     entry's. So the leader has all entries that the wiped node helped to commit.
+//   - A candidate that could still use an earlier vote of the wiped node has reported its term. So no such vote belongs
+//     to a higher term than the leader's term.
+//   - Every quorum that committed an entry with the wiped node's help has another member, which reports a term at least
+//     as high as the entry's term. So the leader has all entries that the wiped node helped to commit.
 //
-// If more nodes are wiped than a quorum can spare, no leader is elected, and the operator decides.
+// If so many nodes are wiped that the others form no quorum, no leader is elected until an operator recovers the group.
 //
-// Its Config.Peers may be wrong. While no record says who the members are, the leader's heartbeats do, and it takes
-// no vote as long as a voter reports other members than those that it counts with. Voters that differ in this refuse
-// each other.
+// A wiped node may have been started with a wrong Config.Peers. While the log has no record, the node therefore learns
+// the initial members from the leader's heartbeats. It does not regain its vote as long as any voter reports different
+// initial members. Two voters with different initial members refuse each other's messages.
 //
 // # Identity
 //
-// Terms, indexes and ids mean nothing between two groups of one name, so every message has the raft.Identity of its
-// sender. A blank node takes the identity of the first leader which reaches it, and an added node gets it with its key.
+// Two groups can have the same name, for example after a second bootstrap. Their terms, indexes and node ids are
+// unrelated, so every message carries the raft.Identity of its sender's group. A blank node adopts the identity of the
+// first leader that reaches it. A node that is added to a group receives the identity when it is enlisted.
 //
-// A bootstrap of running nodes gives all the same settled id. Every other group begins without one: a group of an older
-// release, of DLedger, or of folders that were bootstrapped one by one. Its leader draws an id if it has none, and
-// followers save the id of their term's leader. The leader settles it when its record and its no-op are committed and
-// every member has shown the id as a voter in this term. Each later leader is one of them or has followed one, so no
-// other id is ever drawn or taken over. From then on a node with a term and another id, or none, is no member.
+// A bootstrap of running nodes gives all of them the same group id, which is settled (final) from the start. Other
+// groups begin without an id: those that an older version or DLedger created, and those whose folders were bootstrapped
+// one by one. In such a group, a leader without an id draws one, and the followers save the id of their current leader.
+// The leader settles the id when its newest record and its no-op are committed, and every member has reported the id in
+// this term while not recovering. Every later leader is one of these members or has followed one, so no other id is
+// ever drawn or adopted. From then on, a node that has a term but not this id is not a member.
 //
-// A majority would not do: a member that was down would look like a node of another group. An older release
-// shows no id, so the id is not settled before the last member is upgraded.
+// A majority is not enough to settle the id, because a member that was down would then look like a node of another
+// group. Older versions report no id, so the id is not settled until the last member has been upgraded.
 //
 // # Changes of members
 //
-// An entry of Kind Members holds the whole Record. It counts from its append, falls back with a truncation, and a Reset
-// brings the one of the base. Until the first one, the members are Config.Peers. Raft's thesis (4.1) argues why this is
-// safe; these rules keep its premises:
+// An entry of kind Members holds a complete record. The record takes effect as soon as it is appended. If it is
+// truncated, the previous record applies again. A TRUNCATE with Reset carries the record that applies at the new base.
+// Before the first record, the members are Config.Peers. Section 4.1 of the thesis shows that such changes are safe,
+// and these rules keep its premises true:
 //
-//   - A change alters one voter at most. It is proposed only when the last one and the leader's own no-op are
-//     committed. So all records that may be in force at one time have overlapping majorities, for votes, commits, read
-//     rounds and leases alike, which are all counted by the newest record at each use.
-//   - Every node takes pushes and grants votes whatever its own record says, as it may have missed a change. Only the
-//     side that counts looks at roles and keys.
-//   - A node stands only if its newest record names its id and key as a voter. The leader is never removed.
-//   - A change needs a majority of the new voters that answers, has room and keeps up. Nothing could undo it otherwise.
-//   - A non-voter gets committed entries only. Else it could hold the longest log, refuse a candidate whose record has
-//     promoted it, and not stand itself.
+//   - A change affects at most one voter. It is proposed only after the previous change and the leader's no-op are
+//     committed. So the majorities of all records that can be in effect at one time overlap. Votes, commits, read
+//     rounds and leases are always counted by the newest record.
+//   - A node accepts pushes and grants votes regardless of its own record, because it may have missed a change. Only
+//     the node that counts the answers checks the roles and keys of their senders.
+//   - A node runs for election only if its newest record lists its id and key as a voter. The leader is never removed.
+//   - A change requires that a majority of the new voters answers, has disk space and keeps up. Otherwise the change
+//     could be neither committed nor undone.
+//   - A non-voter gets only committed entries. Otherwise it could have the longest log and refuse a candidate that
+//     needs its vote after a promotion, while it cannot run for election itself.
 //
-// A node that is added draws a Key (Enlisted). It has promised nothing under it, so it needs no rejoin, and late
-// answers of an earlier member with its id do not count for it. A wiped node takes the record's key when its rejoin
-// ends. For that the newest record must be committed, all its members must have answered, and a majority of its voters
-// must have done so with their promises intact. Else a leader that was cut off could revive an old group with members
-// that were removed and wiped since.
+// A node that is added draws a new raft.Key (see Enlisted). It has promised nothing under that key, so it needs no
+// rejoin. Late answers from an earlier member with the same id have another key, and are not counted.
+//
+// A wiped node takes its key from the record when its rejoin ends. That requires three things: the newest record is
+// committed, all of its members have answered, and a majority of its voters has answered while not recovering.
+// Otherwise a leader that was cut off could revive an outdated membership with nodes that have since been removed and
+// wiped.
 //
 // # Generations
 //
-// The operator's way out is to found a new generation on one survivor's log (HardState.Recovered). Messages of other
-// generations are refused, so old members cannot harm it. All other members start empty, take the generation over, and
-// become voters as wiped nodes do.
+// If a group has lost its quorum for good, an operator can found a new generation on the log of one surviving node, the
+// founder (see HardState.Recovered). Messages from other generations are refused, so the old members cannot harm the
+// new generation. All other members start with empty folders, adopt the generation, and become voters by a rejoin.
 //
-// They cannot vote before that, so the founder leads its term without an election, also after restarts, and does not
-// step down for lack of a quorum. This is safe because no other node knows a lower term of this generation, and the
-// founder appends nothing but its no-op. So a restart cannot make it write two entries under one index and term. Once
-// a quorum has the no-op, the founder saves that it is an ordinary member. Only then does it commit and take proposals.
+// These members cannot vote before their rejoin. The founder therefore leads its term without an election, also after a
+// restart, and does not step down for lack of a quorum. This is safe because no other node knows a lower term of this
+// generation, and because the founder appends nothing but its no-op. So a restart cannot make it write two different
+// entries with the same index and term. Once a quorum has the no-op, the founder saves that it is an ordinary member.
+// Only then does it commit entries and accept proposals.
 //
-// Until then a rejoin needs no intact majority, as there is none. A member that has joined in this way does not stand
-// until it has seen that commit, or a higher term. Else the group could go on without a founder that never hears of it,
-// and that would begin the same generation a second time with members that were removed and wiped. If the founder is
-// lost for good in between, the operator recovers again; no entry was acknowledged yet.
+// During the founding, a rejoin does not require a majority of voters that are not recovering, because there is none. A
+// member that has joined in this way does not run for election until it has seen the commit of the no-op, or a higher
+// term. Otherwise the group could continue without the founder's knowledge, and the founder could later found the same
+// generation again with nodes that have been removed and wiped. If the founder is lost for good during the founding,
+// the operator recovers the group again. No new entry has been acknowledged by then.
 //
 // # Purges
 //
-// Each node purges its own log, as far as Purgeable allows. A follower behind the leader's first entry begins anew at
-// it (TRUNCATE with Reset). That loses nothing, as all before the first entry is committed.
+// Each node purges its own log, as far as Purgeable allows. If a follower needs entries that the leader has purged, it
+// empties its log and continues at the leader's first entry (TRUNCATE with Reset). This is safe because only committed
+// entries are purged.
 //
 // # What this package does not do
 //
-// No snapshots, and no change of members but by an operator. It does not check CRCs, names or addresses, and does not
-// know what clients are answered. The simulation in simtest covers all of this.
+// It takes no snapshots, and changes the members only on an operator's order. It does not check checksums, group names
+// or addresses, and does not know how clients are answered. Package simtest tests the rules above in a simulation.
 package consensus

@@ -2,16 +2,22 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// election is DLedger's DLedgerLeaderElector, with pre-vote, check-quorum and a lease.
+// election holds the timers of elections and heartbeats. This file corresponds to DLedger's DLedgerLeaderElector, and
+// adds Raft's pre-vote and leases.
 type election struct {
-	leaderSeen raft.Ticks // time of the last message from a leader, or of the start
-	deadline   raft.Ticks // when to ask for votes
+	// leaderSeen is when the last message from a leader arrived. Before the first one, it is when the node started.
+	leaderSeen raft.Ticks
+	// deadline is when the election timeout expires.
+	deadline raft.Ticks
 
-	nextHeartbeat raft.Ticks // leader
-	nextPriority  raft.Ticks // leader
+	// nextHeartbeat is when a leader sends its next heartbeats.
+	nextHeartbeat raft.Ticks
+	// nextPriority is when a leader next looks for a member with a higher priority.
+	nextPriority raft.Ticks
 }
 
-// resetElection starts a full timeout anew. Where priorities are set, the nodes of the highest take the shorter half.
+// resetElection restarts the election timeout with a random length. If priorities are set, the nodes with the highest
+// priority draw from the shorter half of the range, and all other nodes from the longer half.
 func (c *Core) resetElection() {
 	span := uint64(c.cfg.ElectionMax - c.cfg.ElectionMin)
 	wait := c.cfg.Random.Uint64() % span
@@ -28,12 +34,12 @@ func (c *Core) resetElection() {
 	c.deadline = c.now + c.cfg.ElectionMin + raft.Ticks(wait) + 1
 }
 
-// leaderAlive reports whether a leader's lease may rely on this node: then it grants no vote.
+// leaderAlive reports whether this node leads, or a leader's lease may still rely on it. If so, it refuses to vote.
 func (c *Core) leaderAlive() bool {
 	return c.role == Leader || c.now < c.leaderSeen+c.cfg.ElectionMin
 }
 
-// preCampaign asks whether an election could be won, with no term raised.
+// preCampaign begins a pre-vote: without raising its term, the node asks the members whether they would elect it.
 func (c *Core) preCampaign() {
 	c.role, c.leader = PreCandidate, ""
 	c.resetElection()
@@ -48,8 +54,9 @@ func (c *Core) preCampaign() {
 	}
 }
 
-// campaign raises the term, votes for this node and asks for votes. The requests are promises: this node's own vote is on
-// disk before any answer can come.
+// campaign raises the term, votes for this node and asks the other members for their votes. The requests are sent as
+// promises, so this node's own vote is durable before any answer can arrive. force is set if the leader has asked for
+// the election.
 func (c *Core) campaign(force bool) {
 	c.hard.Term++
 	c.hard.Vote, c.out.hardDirty = c.cfg.ID, true
@@ -113,7 +120,7 @@ func (c *Core) onVote(m *raft.Message) raft.Reason {
 	case !c.hard.Voter:
 		r = raft.NotVoter
 	case !m.Force && c.leaderAlive():
-		r = raft.LeaderAlive // the term is not taken over either: the leader stays
+		r = raft.LeaderAlive // The candidate's term is not adopted either, so the leader is not disturbed.
 	}
 	if r == raft.OK {
 		if m.Term > c.hard.Term {
@@ -125,7 +132,7 @@ func (c *Core) onVote(m *raft.Message) raft.Reason {
 	return r
 }
 
-// grant gives this term's vote to m.From if it is free and the candidate's log is as new as ours.
+// grant gives this term's vote to m.From, provided that the vote is still free and the candidate's log is up to date.
 func (c *Core) grant(m *raft.Message) raft.Reason {
 	switch {
 	case c.hard.Vote != "" && c.hard.Vote != m.From, c.hard.Vote == "" && c.leader != "":
@@ -153,13 +160,15 @@ func (c *Core) onVoteAnswer(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// upToDate compares the logs' ends: the term of the last entry first, never the node's current term.
+// upToDate reports whether the candidate's log is at least as up to date as the local log. It compares the terms of the
+// last entries, and then their indexes. The current terms of the two nodes do not matter.
 func (c *Core) upToDate(m *raft.Message) bool {
 	end := c.log.End()
 	return m.LogTerm > end.Term || m.LogTerm == end.Term && m.Index >= end.Index
 }
 
-// tickLeader sends heartbeats, checks that a quorum still answers and ends or begins transfers.
+// tickLeader performs a leader's periodic work. The leader steps down if no quorum has answered for ElectionMax.
+// Otherwise it sends heartbeats, ends a transfer that has timed out, and looks for a member with a higher priority.
 func (c *Core) tickLeader() {
 	if !c.founding && c.quorumOf(int64(c.now), (*member).lastAnswer) < int64(c.now-c.cfg.ElectionMax) {
 		c.becomeFollower(c.hard.Term, "")
@@ -177,7 +186,8 @@ func (c *Core) tickLeader() {
 	}
 }
 
-// heartbeat begins a new round: a member that answers it has, since then, followed no other leader.
+// heartbeat begins a new round and sends a heartbeat to every follower. An answer proves that the follower still
+// accepted this leader after the round had begun.
 func (c *Core) heartbeat() {
 	c.round++
 	c.nextHeartbeat = c.now + c.cfg.Heartbeat

@@ -5,16 +5,19 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// member is another node of the group: its dispatcher, and what it said about votes.
+// member is what this node knows about one other member of the group.
 type member struct {
 	push.Dispatcher
 	pace
-	vote   vote
+	// vote is the member's answer in this node's current election or pre-vote.
+	vote vote
+	// rejoin summarizes the member's answers to this node's Rejoin requests.
 	rejoin rejoinAnswer
-	hasID  bool // in this leadership it has shown the id of the group, as a voter
+	// hasID is true if the member has reported the group's id during this leadership, while it was not recovering.
+	hasID bool
 }
 
-// begin forgets what an earlier leadership knew.
+// begin resets the member's replication progress for a new leadership. end is the leader's last entry.
 func (d *member) begin(now raft.Ticks, end raft.Mark) {
 	d.Begin(now, end)
 	d.pace, d.hasID = pace{goalAt: now, behindAt: now}, false
@@ -33,7 +36,7 @@ func (d *member) ackedAt() int64    { return int64(d.Acked) }
 func (d *member) roundAt() int64    { return int64(d.Round) }
 func (d *member) leaseAt() int64    { return int64(d.Lease) }
 
-// leaderView shows the dispatchers the state of this node.
+// leaderView refreshes and returns the view of this node's state that the dispatchers read.
 func (c *Core) leaderView() *push.View {
 	v := &c.view
 	v.Self, v.Term, v.Now, v.Log, v.Committed = c.cfg.ID, c.hard.Term, c.now, &c.log, c.committed
@@ -44,7 +47,7 @@ func (c *Core) leaderView() *push.View {
 	return v
 }
 
-// dispatch sends all followers what is due to them.
+// dispatch queues the pushes that are due to each follower.
 func (c *Core) dispatch() {
 	v := c.leaderView()
 	v.Delayed = false
@@ -60,10 +63,11 @@ func (c *Core) dispatch() {
 	}
 }
 
-// Delays says that the last Ready has held a push back, so that another Ready is due after Config.CommitDelay.
+// Delays reports whether the last Ready has postponed a push. If so, the driver should call Ready again after
+// Config.CommitDelay.
 func (c *Core) Delays() bool { return c.role == Leader && c.view.Delayed }
 
-// onAnswer takes the answers to pushes and heartbeats.
+// onAnswer handles a follower's answer to a push or a heartbeat.
 func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 	d := c.peer(m.From)
 	switch {
@@ -75,7 +79,9 @@ func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 		return r
 	case m.Round > c.round || m.Sent > c.now:
 		return raft.BadMessage
-	case m.Sent < c.leadsSince: // a founder leads its term again after a restart, and counts rounds anew
+	case m.Sent < c.leadsSince:
+		// The founder of a generation leads the same term again after a restart, and numbers its rounds from the
+		// beginning. Answers to the heartbeats of its earlier start must not count.
 		return raft.StaleAnswer
 	}
 	d.hasID = d.hasID || !m.Learner && m.Group.ID == c.hard.Group.ID

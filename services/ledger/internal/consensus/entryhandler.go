@@ -2,11 +2,10 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// DLedger's EntryHandler: what a follower does with pushes. There is no map of parked requests: a push that does not fit
-// is refused at once with the place where it would.
+// This file handles pushes on a follower, like DLedger's EntryHandler. Unlike DLedger, it does not park a push that
+// arrives out of order. It refuses the push at once, and tells the leader where to continue.
 
-// onCompare answers with the nearest entry that may be common: at or before the one asked for, of no higher term, and
-// never before the commit index.
+// onCompare answers a COMPARE with the nearest local entry that the leader may have too; see nearest.
 func (c *Core) onCompare(m *raft.Message) raft.Reason {
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	if c.log.Has(at) {
@@ -15,16 +14,18 @@ func (c *Core) onCompare(m *raft.Message) raft.Reason {
 	near := c.nearest(at)
 	c.answer(m, raft.Message{Index: near.Index, LogTerm: near.Term, End: c.log.Last, Commit: c.committed})
 	if at.Index > c.log.Base.Index && c.contradicted(at) {
-		return raft.CommittedConflict // the leader has learned it from the answer
+		return raft.CommittedConflict // The answer above lets the leader detect the conflict too.
 	}
 	return raft.OK
 }
 
-// contradicted reports whether a leader's entry conflicts with a committed one here.
+// contradicted reports whether the leader's entry at conflicts with an entry that this node has committed.
 func (c *Core) contradicted(at raft.Mark) bool {
 	return at.Index >= c.log.Base.Index && at.Index <= c.committed && !c.log.Has(at)
 }
 
+// nearest returns the last local entry whose index and term do not exceed the index and term of at. If that entry lies
+// before the commit index, it returns the last committed entry instead.
 func (c *Core) nearest(at raft.Mark) raft.Mark {
 	near := c.log.Floor(at)
 	if near.Index < c.committed {
@@ -41,9 +42,9 @@ func (c *Core) nack(m *raft.Message, at raft.Mark, r raft.Reason) raft.Reason {
 	return r
 }
 
-// onTruncate truncates this node's own tail. It is the only push that removes anything, and it may be late or repeated: what
-// the leader of this term is known to have stays, and so does what is committed. It must name this incarnation of the node, whose
-// answer to COMPARE it rests on.
+// onTruncate handles a TRUNCATE, the only push that removes entries. The message may be late or duplicated, so the node
+// never removes committed entries, or entries that the current leader is known to have. The message must also carry
+// this incarnation's nonce, which shows that it is based on a comparison since the node's last start.
 func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	end := c.log.End()
@@ -52,7 +53,8 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 		if at.Index <= c.committed || m.Nonce != c.incarnation {
 			return c.nack(m, end, raft.TruncateStale)
 		}
-		if c.contradicts != "" { // it may be the only one with entries that were acknowledged
+		if c.contradicts != "" {
+			// This node may have the only copy of acknowledged entries, so it keeps its log.
 			return c.nack(m, end, raft.CommittedConflict)
 		}
 		c.resetTo(at, m.Base)
@@ -61,7 +63,8 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 	case m.Nonce != c.incarnation || at.Index < c.matched:
 		return c.nack(m, end, raft.TruncateStale)
 	case at.Index < end.Index && end.Term == c.hard.Term:
-		return c.nack(m, end, raft.TruncateStale) // only the leader writes entries of its term, and never replaces them
+		// An entry of the current term came from this leader, which never replaces its own entries.
+		return c.nack(m, end, raft.TruncateStale)
 	case at.Index < c.committed:
 		return c.nack(m, at, raft.TruncateCommitted)
 	case !c.log.Has(at):
@@ -74,10 +77,11 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// onAppend adds what is new of a batch. Known entries stay as they are, others in their place are refused.
+// onAppend appends those entries of a batch that the log does not have yet. It skips the entries that the log already
+// has, and refuses the batch if one of them conflicts with a local entry.
 func (c *Core) onAppend(m *raft.Message) raft.Reason {
 	if c.out.bytes > c.cfg.MaxPendingBytes {
-		return raft.Overload // not answered: the leader repeats it later
+		return raft.Overload // The leader gets no answer, and repeats the push after its timeout.
 	}
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	if r := c.verify(at); r != raft.OK {
@@ -102,13 +106,13 @@ func (c *Core) onAppend(m *raft.Message) raft.Reason {
 		c.counters.Repeated++
 	}
 	if m.Commit > last {
-		c.counters.Refused[raft.CommitBeyondEnd]++ // the entries are good, so only the excess is refused
+		c.counters.Refused[raft.CommitBeyondEnd]++ // The entries are accepted, and the commit index is capped.
 	}
 	c.accept(m, last, min(m.Commit, last))
 	return raft.OK
 }
 
-// onCommit moves the commit index, as far as the leader's entry that comes with it proves.
+// onCommit handles a COMMIT. It advances the commit index if the log contains the entry that the message names.
 func (c *Core) onCommit(m *raft.Message) raft.Reason {
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	if r := c.verify(at); r != raft.OK {
@@ -121,7 +125,7 @@ func (c *Core) onCommit(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// accept notes that the log equals the leader's up to last, and says so.
+// accept records that the log equals the leader's log up to last, advances the commit index, and acknowledges m.
 func (c *Core) accept(m *raft.Message, last, commit raft.Index) {
 	c.matched = max(c.matched, last)
 	if last >= c.committed {
@@ -131,7 +135,8 @@ func (c *Core) accept(m *raft.Message, last, commit raft.Index) {
 	c.answer(m, raft.Message{Index: c.matched, End: c.log.Last, Commit: c.committed})
 }
 
-// verify says whether an entry of the leader's is here too. What was purged was committed and need not be looked at.
+// verify returns OK if the log contains the leader's entry at, and otherwise the reason for refusing the push. An entry
+// that this node has purged was committed, so it is assumed to match.
 func (c *Core) verify(at raft.Mark) raft.Reason {
 	switch {
 	case at.Index > c.log.Last:

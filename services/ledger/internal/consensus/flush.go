@@ -6,21 +6,27 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// flushState says how much of the log is durable, and keeps the promises that wait for the rest.
+// flushState tracks how much of the log is durable, and holds the messages that must wait until more of it is.
 type flushState struct {
-	durable raft.Index    // the last entry that outlasts a loss of power
-	running bool          // from Ready.Flush until Flushed
-	covers  raft.Index    // the last entry that is durable once that flush has ended
-	waiting []heldPromise // the oldest first
+	// durable is the index of the last entry that would survive a loss of power. It never exceeds the last index.
+	durable raft.Index
+	// running is true from a Ready that sets Flush until the call of Flushed.
+	running bool
+	// covers is the value that durable will have when the running flush has ended.
+	covers raft.Index
+	// waiting holds the messages that wait for a flush, oldest first.
+	waiting []heldPromise
 }
 
-// heldPromise is a message that may leave when the log is durable up to the end that it had at the time.
+// heldPromise is a message that must not be sent before the log is durable up to the index needs. That was the last
+// index when the message was created.
 type heldPromise struct {
 	raft.Message
 	needs raft.Index
 }
 
-// begin reports whether a flush of the log up to last begins now. Only one runs at a time.
+// begin starts a flush of the log up to last, and reports whether it did. It starts none if a flush is already running,
+// or if all entries are durable.
 func (f *flushState) begin(last raft.Index) bool {
 	if f.running || f.durable == last {
 		return false
@@ -29,8 +35,8 @@ func (f *flushState) begin(last raft.Index) bool {
 	return true
 }
 
-// truncate forgets the entries after last, and drops the promises about them. A running flush does not cover the
-// entries that take their places, even if those have the same indexes and terms.
+// truncate forgets the entries after last, and drops the messages that wait for them. A running flush does not cover
+// the entries that replace them, even if those have the same indexes and terms.
 func (f *flushState) truncate(last raft.Index) {
 	f.durable, f.covers = min(f.durable, last), min(f.covers, last)
 	f.waiting = slices.DeleteFunc(f.waiting, func(p heldPromise) bool { return p.needs > last })
@@ -41,12 +47,12 @@ func (f *flushState) reset(base raft.Index) {
 	f.durable, f.covers, f.waiting = base, base, nil
 }
 
-// Flushed says that the flush which a Ready has asked for has succeeded.
+// Flushed tells the core that the flush which a Ready asked for has succeeded.
 func (c *Core) Flushed() {
 	c.clock(c.now)
 	f := &c.flush
 	if !f.running {
-		panic("consensus: Flushed without Ready.Flush: the driver's order is broken and promises may be false")
+		panic("consensus: Flushed was called although no Ready had asked for a flush")
 	}
 	f.running, f.durable = false, f.covers
 	due := 0
@@ -59,8 +65,8 @@ func (c *Core) Flushed() {
 	}
 }
 
-// promise puts a message out that may leave only when all that came before it is durable. The answer to a heartbeat
-// promises no entry, so it waits for no flush.
+// promise sends a message once all entries that are now in the log are durable. The answer to a heartbeat acknowledges
+// no entry, so it does not wait for a flush.
 func (c *Core) promise(to raft.NodeID, m raft.Message) {
 	c.stamp(&m, to)
 	m.Learner = !c.hard.Voter
@@ -74,12 +80,12 @@ func (c *Core) promise(to raft.NodeID, m raft.Message) {
 	c.flush.waiting = append(c.flush.waiting, heldPromise{m, c.log.Last})
 }
 
-// release puts a promise into the next Ready.
+// release adds a message to the Promises of the next Ready.
 func (c *Core) release(m *raft.Message) {
 	if n := len(c.out.promises); n > 0 && m.Type == raft.AppendAnswer && m.Refused == raft.OK {
 		p := &c.out.promises[n-1]
 		if p.Type == m.Type && p.To == m.To && p.Term == m.Term && p.FromKey == m.FromKey && p.Refused == raft.OK {
-			*p = *m // acks are cumulative
+			*p = *m // Acknowledgements are cumulative, so the newer one replaces the older one.
 			return
 		}
 	}

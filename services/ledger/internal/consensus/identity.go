@@ -2,8 +2,8 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Refuses returns why a node in this state takes nothing from the sender of m, or OK. A blank node belongs to no group
-// yet, so it talks with all.
+// Refuses returns the reason why a node in state s refuses all messages from the sender of m, or OK. A blank node
+// belongs to no group yet, so it neither refuses nor is refused.
 func (s *SoftState) Refuses(m *raft.Message) raft.Reason {
 	switch {
 	case s.Blank || m.FromBlank():
@@ -20,7 +20,8 @@ func (s *SoftState) Refuses(m *raft.Message) raft.Reason {
 
 func (c *Core) blank() bool { return !c.hard.Voter && c.hard.Term == 0 && c.log.Last == raft.NoIndex }
 
-// meetGroup refuses a message of another group or generation.
+// meetGroup refuses a message from another group or generation. It also lets a blank node join the sender's group, and
+// learns from the message that the group's id is settled.
 func (c *Core) meetGroup(m *raft.Message) raft.Reason {
 	s := c.soft()
 	if r := s.Refuses(m); r != raft.OK {
@@ -35,34 +36,36 @@ func (c *Core) meetGroup(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// join makes a blank node one of the first leader's group. No other message may give it a term: it would then belong
-// to a group without having its id.
+// join handles a message to a blank node. If the sender is a leader, the node adopts its group and generation. Other
+// messages that could raise the node's term are refused, because the node would then belong to a group without having
+// that group's id.
 func (c *Core) join(m *raft.Message) raft.Reason {
 	switch {
 	case m.FromLeader():
 		c.hard.Group, c.hard.Generation, c.out.hardDirty = m.Group, m.Generation, true
-		c.forgetRejoin() // the answers may be of other groups
+		c.forgetRejoin() // The earlier answers may have come from other groups.
 	case m.Type != raft.PreVote && m.Type != raft.Vote && m.Type != raft.Rejoin && m.Type != raft.RejoinAnswer:
 		return raft.NotVoter
 	}
 	return raft.OK
 }
 
-// followIdentity takes over the id of this term's leader. meetGroup has seen to it that no settled one is replaced.
+// followIdentity adopts the group id of the current leader, unless this node's id is already settled.
 func (c *Core) followIdentity(m *raft.Message) {
 	if m.Group.ID != 0 && m.Group.ID != c.hard.Group.ID && !c.hard.Group.Settled {
 		c.hard.Group, c.out.hardDirty = m.Group, true
 	}
 }
 
-// drawIdentity gives a new leader's group an id if it has none.
+// drawIdentity draws a random group id on a new leader, if the group has none yet.
 func (c *Core) drawIdentity() {
 	if c.hard.Group.ID == 0 {
 		c.hard.Group.ID, c.out.hardDirty = c.cfg.Random.Uint64()|1, true
 	}
 }
 
-// settleIdentity settles a leader's id once all members have it. See doc.go for why no other can follow it.
+// settleIdentity makes the leader's group id final once all members have reported it. "Identity" in the package comment
+// explains why no other id can replace it afterwards.
 func (c *Core) settleIdentity() {
 	if c.hard.Group.Settled || c.committed < c.termStart || !c.recordCommitted() {
 		return
@@ -75,9 +78,9 @@ func (c *Core) settleIdentity() {
 	c.hard.Group.Settled, c.out.hardDirty = true, true
 }
 
-// Bootstrapped returns the hard state with which this node is a voter of a brand-new group. All its members must get
-// the same id, or 0. An id that the node has got before is kept. ok is false when the node is not empty. The caller
-// saves the state, and then calls Begin.
+// Bootstrapped returns the hard state that makes this node a voter of a new group. All members must be given the same
+// id, or all 0. If an earlier bootstrap has given the node an id, it keeps that id. ok is false if the node is not
+// empty. The caller must save the state and then call Begin.
 func (c *Core) Bootstrapped(id uint64) (h raft.HardState, ok bool) {
 	h = c.hard
 	switch {
@@ -90,7 +93,7 @@ func (c *Core) Bootstrapped(id uint64) (h raft.HardState, ok bool) {
 	return h, true
 }
 
-// Begin takes over what Bootstrapped or Enlisted has returned. As after a start, the node grants no vote for
+// Begin installs a hard state that Bootstrapped or Enlisted has returned. As after a start, the node grants no vote for
 // ElectionMin.
 func (c *Core) Begin(now raft.Ticks, h raft.HardState) {
 	c.clock(now)

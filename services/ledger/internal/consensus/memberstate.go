@@ -2,30 +2,51 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// memberState is DLedger's MemberState: who this node is, what it has promised and what its log holds.
+// memberState holds the node's role, its hard state and the state of its log. It corresponds to DLedger's MemberState.
 type memberState struct {
-	hard      raft.HardState
-	role      Role
-	leader    raft.NodeID // of hard.Term; empty: not known
-	log       raft.Lineage
+	hard raft.HardState
+	role Role
+	// leader is the leader of the current term. It is empty if this node knows no leader.
+	leader raft.NodeID
+	// log holds the index and term of each entry, including the entries that are not written yet.
+	log raft.Lineage
+	// committed is the commit index. It never decreases. On a follower it may be ahead of the flushed entries.
 	committed raft.Index
-	matched   raft.Index // up to here pushes of hard.Term proved that the log equals its leader's; NoIndex: none did yet
-	termStart raft.Index // leader: its no-op
-	floor     raft.Index // the entries before it are to be purged; at most committed+1
+	// matched is the index up to which pushes of the current term have proved that the log equals the leader's log. It
+	// is NoIndex at the beginning of each term.
+	matched raft.Index
+	// termStart is, on a leader, the index of the no-op that opened its term.
+	termStart raft.Index
+	// floor is the purge floor: an operator has ordered that the entries before this index be purged. It is at most
+	// committed+1.
+	floor raft.Index
 
-	full bool // the disk has no room for entries
+	// full is true if the disk has no room for entries.
+	full bool
 
-	founding   bool       // the saved hard state says that this node is the founder
-	leadsSince raft.Ticks // leader
-	commitGoal commitGoal // leader
+	// founding is true while the saved hard state makes this node the founder of a generation. After the founding ends,
+	// it stays true until the driver has saved that change.
+	founding bool
+	// leadsSince is, on a leader, the time at which its leadership began.
+	leadsSince raft.Ticks
+	// commitGoal lets a leader notice that commits have stalled.
+	commitGoal commitGoal
 
-	contradicts raft.NodeID // leader that has other entries than those committed here; empty: none is known
+	// contradicts names a leader whose log conflicts with entries that this node has committed. It is normally empty.
+	contradicts raft.NodeID
 
-	transferee    raft.NodeID // leader: the member that shall take over; empty: none
-	transferEnds  raft.Ticks
-	transferAsked bool // TakeLeadership was sent for this transfer
-	spurned       int  // times that this leadership was offered to a better one
-	leaseForfeit  bool // TakeLeadership was sent in this term: it may still arrive, so no lease holds any more
+	// transferee is, on a leader, the target of the leadership transfer in progress. It is empty if there is none.
+	transferee raft.NodeID
+	// transferEnds is when that transfer times out.
+	transferEnds raft.Ticks
+	// transferAsked is true once TakeLeadership has been sent for the current transfer.
+	transferAsked bool
+	// spurned counts how often this leader has tried to hand over to a member with a higher priority, up to a limit.
+	// Each attempt doubles the pause before the next one.
+	spurned int
+	// leaseForfeit is true once TakeLeadership has been sent in this term. That message may arrive at any later time,
+	// so the leader can no longer rely on a lease.
+	leaseForfeit bool
 }
 
 func (c *Core) soft() SoftState {
@@ -37,8 +58,8 @@ func (c *Core) soft() SoftState {
 	}
 }
 
-// meetTerm applies the rule of terms: a higher one is taken over, a lower one is answered with ours. A leader's message makes its
-// sender the leader.
+// meetTerm applies Raft's rules for terms. The node adopts a higher term, and refuses a message with a lower term. If
+// the message comes from a leader, the node follows that leader and restarts its election timeout.
 func (c *Core) meetTerm(m *raft.Message) raft.Reason {
 	switch {
 	case m.Term < c.hard.Term:
@@ -67,7 +88,8 @@ func (c *Core) meetTerm(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// becomeFollower steps down, or on to a higher term. The vote of a term is never forgotten within it.
+// becomeFollower makes the node a follower in term t. leader is empty if it is unknown. The node's vote is cleared only
+// if t is a new term.
 func (c *Core) becomeFollower(t raft.Term, leader raft.NodeID) {
 	if t > c.hard.Term {
 		c.hard.Term, c.hard.Vote, c.matched = t, "", raft.NoIndex
@@ -88,12 +110,13 @@ func (c *Core) becomeLeader() {
 	c.tickLeader()
 }
 
-// lead begins a leadership that knows nothing of its followers.
+// lead makes the node the leader, and resets all state of an earlier leadership.
 func (c *Core) lead() {
 	c.leadsSince = c.now
 	c.commitGoal = commitGoal{c.log.Last, c.now}
 	c.drawIdentity()
-	c.role, c.leader, c.contradicts = Leader, c.cfg.ID, "" // the others contradict it from now on
+	// A leader tracks conflicts for each follower, in Dispatcher.Conflicts, so contradicts is cleared.
+	c.role, c.leader, c.contradicts = Leader, c.cfg.ID, ""
 	c.transferee, c.leaseForfeit, c.spurned = "", false, 0
 	c.round, c.nextHeartbeat, c.nextPriority = 0, c.now, c.now+c.cfg.PriorityInterval
 	for _, d := range c.peers {
@@ -107,7 +130,7 @@ func (c *Core) openTerm() {
 	c.push(raft.Entry{Index: c.termStart, Term: c.hard.Term, Kind: raft.NoOp, Size: c.cfg.NoOpBytes})
 }
 
-// push adds one entry to the log's end and to what must be saved.
+// push appends an entry to the local log, and queues it for the next Ready to write.
 func (c *Core) push(e raft.Entry) {
 	c.log.Append(e.Term)
 	c.out.pending = append(c.out.pending, e)
@@ -115,7 +138,7 @@ func (c *Core) push(e raft.Entry) {
 	c.appendRecord(e.Record)
 }
 
-// truncateAfter removes all entries after last, saved or not.
+// truncateAfter removes all entries after last, whether they are already written or still pending.
 func (c *Core) truncateAfter(last raft.Index) {
 	c.log.Truncate(last)
 	c.truncateRecords(last)
@@ -133,7 +156,8 @@ func (c *Core) truncateAfter(last raft.Index) {
 	c.out.truncation.Last, c.out.truncation.Term = last, c.log.End().Term
 }
 
-// resetTo empties the log: it goes on behind base, which the group has committed and purged.
+// resetTo empties the log, which then continues after base. The leader has committed and purged the entries up to base.
+// record is the membership record that applies at base, or nil for the initial members.
 func (c *Core) resetTo(base raft.Mark, record *raft.Record) {
 	c.out.truncation = &Truncation{
 		Last: base.Index, Term: base.Term, Reset: true, Removed: max(0, c.out.written-c.log.Base.Index), Record: record,
@@ -145,5 +169,6 @@ func (c *Core) resetTo(base raft.Mark, record *raft.Record) {
 	c.committed, c.matched, c.contradicts = base.Index, base.Index, ""
 }
 
-// commitTo moves the commit index, never back and never beyond what is known to be the leader's.
+// commitTo advances a follower's commit index to i, but not beyond the entries that are known to match the leader's
+// log. It never lowers the index.
 func (c *Core) commitTo(i raft.Index) { c.committed = max(c.committed, min(i, c.matched)) }

@@ -2,22 +2,23 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Purgeable says how far a node's log may be purged. Limit stays true, as what is committed stays so: the driver may
-// purge beside the core, and tell it afterwards.
+// Purgeable says how far a node's log may be purged. Committed entries stay committed, so Limit remains valid. The
+// driver may therefore purge concurrently with the core, and call Purge afterwards.
 type Purgeable struct {
-	// Limit is the last entry that may be removed: the commit index, or NoIndex with Contradicted.
+	// Limit is the last entry that may be removed. It is the commit index, or NoIndex if Contradicted is set.
 	Limit raft.Index
-	// Copied is the last entry that no follower still needs which is making progress; at most Limit. A purge beyond
-	// it is safe, but makes that follower begin anew.
+	// Copied is the last entry that all followers with recent progress have copied, but at most Limit. A purge beyond
+	// it is safe, but forces such a follower to empty its log and start again.
 	Copied raft.Index
-	// Floor is the first entry that operators want to keep.
+	// Floor is the purge floor: an operator has ordered that the entries before this index be purged.
 	Floor raft.Index
-	// Contradicted: this node and another one have committed different entries. Their logs are the only evidence.
+	// Contradicted is true if this node and another member have committed different entries. Nothing may be purged
+	// then, because their logs are the only evidence of the fault.
 	Contradicted bool
 }
 
-// Purgeable returns how far the log may be purged now. Between Ready and Advance it holds once the Ready is
-// saved.
+// Purgeable returns how far the log may be purged now. If it is called between Ready and Advance, the result is valid
+// only after that Ready has been saved.
 func (c *Core) Purgeable() Purgeable {
 	p := Purgeable{Limit: c.Committed(), Copied: c.Committed(), Floor: c.floor, Contradicted: c.contradicts != ""}
 	if c.role == Leader {
@@ -34,16 +35,17 @@ func (c *Core) Purgeable() Purgeable {
 	return p
 }
 
-// RaiseFloor orders all members to purge the entries before i, as far as they are committed here. The floor travels
-// in heartbeats and their answers, not in the log: a follower with a full disk takes no more entries.
+// RaiseFloor orders all members to purge the entries before i. The order is limited to the entries that this node has
+// committed. It spreads through heartbeats and their answers rather than through the log, because it must also reach a
+// follower whose disk is too full for new entries.
 func (c *Core) RaiseFloor(i raft.Index) { c.floor = max(c.floor, min(i, c.Committed()+1)) }
 
-// sharedFloor cuts a floor back to the entries that the member is known to share with this leader. An order to purge
-// is about the entries that its giver saw, not about others under the same indexes.
+// sharedFloor limits a purge floor to the entries that the member is known to share with this leader. An order to purge
+// refers to the entries of the node that received it, and must not remove different entries with the same indexes.
 func (d *member) sharedFloor(floor raft.Index) raft.Index { return min(floor, d.Match+1) }
 
-// Purge says that the entry log has removed all entries up to i, which must be committed. The term of entry i must be
-// saved with the purge: it is the Base of the next Start.
+// Purge tells the core that the driver has removed all entries up to i, which must be committed. It returns the new
+// base of the log. The driver must save the term of entry i with the purge, for the Base of the next Start.
 func (c *Core) Purge(now raft.Ticks, i raft.Index) (base raft.Mark, why raft.Reason) {
 	c.clock(now)
 	if i > c.Committed() {

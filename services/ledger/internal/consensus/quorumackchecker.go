@@ -2,9 +2,11 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// DLedger's QuorumAckChecker: what a quorum has. It has no futures to complete; callers wait for the commit index.
+// This file counts quorums, like DLedger's QuorumAckChecker. Unlike DLedger, it completes no futures: callers wait for
+// the commit index instead.
 
-// voters counts the voters in the newest record. Only a voter counts answers, so this node is one of them.
+// voters returns the number of voters in the newest membership record. It always includes this node, because only a
+// voter ever counts a quorum.
 func (c *Core) voters() int {
 	n := 1
 	for _, d := range c.peers {
@@ -15,10 +17,11 @@ func (c *Core) voters() int {
 	return n
 }
 
-// quorum is the number of voters that decide.
+// quorum returns the size of a majority of the voters.
 func (c *Core) quorum() int { return c.voters()/2 + 1 }
 
-// quorumOf returns the highest number that a quorum has reached, this node with self and each peer with of.
+// quorumOf returns the highest value that a majority of the voters has reached or exceeded. self is this node's value,
+// and the function of returns a peer's value. The values may be indexes, heartbeat rounds or times.
 func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
 	var have [maxPeers]int64
 	n := 0
@@ -39,21 +42,27 @@ func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
 	return have[c.quorum()-1]
 }
 
-// advanceCommit commits what a quorum holds durably, but counts only for entries of the leader's own term (Raft 5.4.2):
-// an older one on a quorum may still be replaced. The no-op of becomeLeader sees to it that there is an own one.
-// The leader is always part of that quorum, so that no crash takes from it an entry that it has reported as committed.
+// advanceCommit advances the commit index to the last entry that is durable on a quorum.
+//
+// That entry must belong to the leader's own term, because an entry of an earlier term can still be replaced even if a
+// quorum has it (section 5.4.2 of the Raft paper). The no-op of becomeLeader ensures that the term has an entry.
+//
+// The quorum must include the leader, so that a crash cannot take from the leader an entry that it has reported as
+// committed.
 func (c *Core) advanceCommit() {
 	i := min(c.flush.durable, raft.Index(c.quorumOf(int64(c.flush.durable), (*member).ackedAt)))
 	if i < c.termStart {
 		return
 	}
 	c.endFounding()
-	if !c.founding { // else when that is saved: the others take the commit index as proof of it
+	// The founder of a generation commits only after it has saved the end of its founding, because the other members
+	// take the commit as proof of that.
+	if !c.founding {
 		c.committed = max(c.committed, i)
 	}
 }
 
-// startCount begins an election's count with this node's own vote.
+// startCount forgets the votes of the previous election or pre-vote. This node's own vote is always counted.
 func (c *Core) startCount() {
 	for _, d := range c.peers {
 		d.vote = voteOpen

@@ -2,13 +2,16 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// commitGoal is the leader's last entry at a moment. Its age shows that commits stand still.
+// commitGoal records the leader's last index at some moment. It is renewed when that index is committed, so an old goal
+// shows that commits have stalled.
 type commitGoal struct {
 	index raft.Index
 	at    raft.Ticks
 }
 
-// markNeeded exempts from the push quota the followers that a commit or a transfer may be waiting for.
+// markNeeded exempts followers from the push quota if the leader may be waiting for them. The target of a leadership
+// transfer is always exempt. All voters are exempt while fewer than a quorum are up to date, or while commits have
+// stalled.
 func (c *Core) markNeeded() {
 	if c.committed >= c.commitGoal.index {
 		c.commitGoal = commitGoal{c.log.Last, c.now}
@@ -25,7 +28,7 @@ func (c *Core) markNeeded() {
 	}
 }
 
-// HoldsBack reports whether the last Ready has kept entries from a follower because of the push quota.
+// HoldsBack reports whether the last Ready withheld entries from the follower id because of the push quota.
 func (c *Core) HoldsBack(id raft.NodeID) bool {
 	d := c.peer(id)
 	return c.role == Leader && d != nil && d.HeldBack

@@ -2,25 +2,32 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// reads are the linearizable reads that wait on a leader. DLedger has none: its get answers from whatever the leader
-// holds, committed or not.
+// reads holds the linearizable reads that are waiting on a leader. DLedger has no such reads: its get returns whatever
+// the leader has, committed or not.
 type reads struct {
-	round   uint64 // of heartbeats, in this leadership
+	// round is the number of the latest heartbeat round in this leadership.
+	round   uint64
 	waiting []read
 }
 
 type read struct {
-	id    uint64
-	from  raft.NodeID // empty: this node
-	key   raft.Key    // of from
+	id uint64
+	// from is the follower that has asked. It is empty for a read on this node.
+	from raft.NodeID
+	// key and nonce come from the follower's request, and are repeated in the answer.
+	key   raft.Key
 	nonce uint64
+	// index is the commit index that the reader must wait for.
 	index raft.Index
-	round uint64 // 0: not begun
+	// round is the heartbeat round that confirms the read. It is 0 until such a round has begun.
+	round uint64
 }
 
-// Read asks for an index that, once committed here, shows everything that was acknowledged before the call. The answer is
-// a ReadState with the same id, from the leader's lease or after one round of heartbeats; a follower asks its leader, whose
-// answer may be lost, so that the caller's deadline ends it, or come twice. now must have been read after the request arrived.
+// Read begins a linearizable read. A later Ready delivers a ReadState with the same id, which names the index that the
+// reader must wait for. The caller must have read now after the request arrived.
+//
+// A leader answers at once if it holds a lease, and otherwise after a round of heartbeats. A follower asks its leader.
+// That answer may be lost or duplicated, so the caller needs a deadline and must ignore a second answer.
 func (c *Core) Read(now raft.Ticks, id uint64) raft.Reason {
 	c.clock(now)
 	switch {
@@ -55,8 +62,8 @@ func (c *Core) onReadIndex(m *raft.Message) raft.Reason {
 	return r
 }
 
-// onReadIndexAnswer takes the answer of any term: what it says was true after the question, and the nonce shows that the
-// question was of this incarnation.
+// onReadIndexAnswer handles the leader's answer to a read. An answer from any term is valid, because the leader
+// confirmed its index after the request was sent. The nonce proves that this incarnation sent the request.
 func (c *Core) onReadIndexAnswer(m *raft.Message) raft.Reason {
 	if m.Term > c.hard.Term {
 		c.becomeFollower(m.Term, "")
@@ -73,9 +80,9 @@ func (c *Core) onReadIndexAnswer(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// serveReads answers what a lease or a finished round allows, and begins a round for the others. No read is answered
-// before the leader has committed in its own term: only then does its commit index cover what its predecessors
-// acknowledged.
+// serveReads answers the reads that a lease or a completed heartbeat round confirms, and begins a round for the others.
+// No read is answered before the leader has committed an entry of its own term. Only then does its commit index cover
+// all entries that earlier leaders have acknowledged.
 func (c *Core) serveReads() {
 	if len(c.waiting) == 0 || c.committed < c.termStart {
 		return
@@ -91,11 +98,11 @@ func (c *Core) serveReads() {
 	c.confirm()
 	if len(c.waiting) > 0 && c.waiting[0].round == 0 {
 		c.heartbeat()
-		c.confirm() // alone in the group
+		c.confirm() // If this node is the only voter, the new round is already complete.
 	}
 }
 
-// confirm answers the reads whose round a quorum has answered.
+// confirm answers the reads whose heartbeat round a quorum has acknowledged.
 func (c *Core) confirm() {
 	done := uint64(c.quorumOf(int64(c.round), (*member).roundAt))
 	n := 0
@@ -106,7 +113,8 @@ func (c *Core) confirm() {
 	c.waiting = c.waiting[:copy(c.waiting, c.waiting[n:])]
 }
 
-// joinRound lets the reads that wait for a round take part in the one that begins.
+// joinRound assigns the heartbeat round that is beginning, and the current commit index, to the reads that have no
+// round yet.
 func (c *Core) joinRound() {
 	if c.committed < c.termStart {
 		return
@@ -116,8 +124,9 @@ func (c *Core) joinRound() {
 	}
 }
 
-// leaseHolds says that no other leader can exist yet: a quorum answered a heartbeat sent less than ElectionMin ago, by this
-// node's clock and with a margin, and elects no other leader until then. After TakeLeadership this does not hold.
+// leaseHolds reports whether it is certain that no other leader exists yet. That is the case if a quorum has answered a
+// heartbeat that was sent less than ElectionMin - LeaseMargin ago, because those members refuse to vote for
+// ElectionMin. A leader that has sent TakeLeadership has no lease.
 func (c *Core) leaseHolds() bool {
 	since := raft.Ticks(c.quorumOf(int64(c.now), (*member).leaseAt))
 	return !c.leaseForfeit && c.now < since+c.cfg.ElectionMin-c.cfg.LeaseMargin
@@ -135,14 +144,14 @@ func (c *Core) finish(r read, why raft.Reason) {
 		a.Index, a.LogTerm = r.index, t
 		c.send(r.from, a)
 		if d := c.peer(r.from); d != nil {
-			d.Busy = false // the read waits there for the commit index
+			d.Busy = false // The follower's read is waiting for the commit index, so do not delay the COMMIT.
 		}
 	default:
 		c.promise(r.from, a)
 	}
 }
 
-// failReads ends all waiting reads when leadership does.
+// failReads refuses all waiting reads. It is called when the leadership ends.
 func (c *Core) failReads() {
 	for _, r := range c.waiting {
 		c.finish(r, raft.NotLeader)

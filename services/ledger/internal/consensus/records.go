@@ -6,19 +6,21 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// records says who the members are. The newest record counts from its append on, committed or not.
+// records tracks the members of the group. The newest membership record applies as soon as it is appended, whether it
+// is committed or not.
 type records struct {
-	// held has the record in force at the base, and then the log's records. The first may be founders.
+	// held lists the membership record that applies at the base of the log, and then the records in the log, oldest
+	// first. It is never empty. Its first element may be founders.
 	held []*raft.Record
-	// founders are the members until the first record, and foundersSum is their Sum.
+	// founders lists the initial members, which apply until the first record. foundersSum is its Sum.
 	founders    *raft.Record
 	foundersSum uint64
-	// removed: a member with a newer, committed record has reported that it does not name this node.
+	// removed is true if a member has reported a newer, committed record that does not list this node.
 	removed bool
 }
 
-// setFounders takes the members that the group began with. Where the configuration names one of them, its address
-// counts: members may reach each other by different ways.
+// setFounders sets the initial members. If the local configuration has an address for one of them, that address is
+// preferred, because members may reach each other by different routes.
 func (c *Core) setFounders(r *raft.Record) {
 	c.founders, c.foundersSum = &raft.Record{Members: slices.Clone(r.Members)}, r.Sum()
 	for i, m := range r.Members {
@@ -28,7 +30,8 @@ func (c *Core) setFounders(r *raft.Record) {
 	}
 }
 
-// learnFounders makes a node without a vote count with its leader's members, whatever it was configured with.
+// learnFounders makes a recovering node adopt the initial members that its leader has sent, in place of the configured
+// ones.
 func (c *Core) learnFounders(r *raft.Record) {
 	if r == nil || c.hard.Voter || c.record().At.Index != 0 || r.Sum() == c.foundersSum {
 		return
@@ -40,7 +43,8 @@ func (c *Core) learnFounders(r *raft.Record) {
 	}
 }
 
-// peersSum is what a voter says about its members while no record does. A node that was added knows no founders.
+// peersSum returns the hash of the initial members for Message.PeersSum. It returns 0 if the log has a membership
+// record, or if this node cannot vouch for the initial members because it is recovering or was added later.
 func (c *Core) peersSum() uint64 {
 	if !c.hard.Voter || c.hard.Key != 0 || c.record().At.Index != 0 {
 		return 0
@@ -48,7 +52,7 @@ func (c *Core) peersSum() uint64 {
 	return c.foundersSum
 }
 
-// loadRecords begins with the founders, and adds the records that the driver found.
+// loadRecords rebuilds the list of membership records from the initial members and the given records.
 func (c *Core) loadRecords(found []*raft.Record) {
 	c.held = []*raft.Record{c.founders}
 	for _, r := range found {
@@ -59,16 +63,18 @@ func (c *Core) loadRecords(found []*raft.Record) {
 	c.applyRecord()
 }
 
-// counts says whether there is a record, and it is one of this generation.
+// counts reports whether r is a membership record of the current generation. r may be nil.
 func (c *Core) counts(r *raft.Record) bool { return r != nil && r.Generation == c.hard.Generation.ID }
 
-// record returns the newest one.
+// record returns the newest membership record.
 func (c *Core) record() *raft.Record { return c.held[len(c.held)-1] }
 
-// recordCommitted says that no change of members is under way, as far as this node knows.
+// recordCommitted reports whether the newest membership record is committed, so that no change is in progress as far as
+// this node knows.
 func (c *Core) recordCommitted() bool { return c.record().At.Index <= max(c.committed, 0) }
 
-// baseRecord returns the record in force at the base, or nil if the configured members are in force.
+// baseRecord returns the membership record that applies at the base of the log, or nil if the initial members apply
+// there.
 func (c *Core) baseRecord() *raft.Record {
 	var found *raft.Record
 	for _, r := range c.held {
@@ -79,7 +85,7 @@ func (c *Core) baseRecord() *raft.Record {
 	return found
 }
 
-// appendRecord makes the record of a new entry the newest.
+// appendRecord puts the membership record of a new entry into effect. r is nil for an entry of another kind.
 func (c *Core) appendRecord(r *raft.Record) {
 	if c.counts(r) {
 		c.held = append(c.held, r)
@@ -87,20 +93,21 @@ func (c *Core) appendRecord(r *raft.Record) {
 	}
 }
 
-// truncateRecords falls back to the record in force at last.
+// truncateRecords drops the membership records after the index last, and puts the previous record into effect again.
 func (c *Core) truncateRecords(last raft.Index) {
 	c.held = slices.DeleteFunc(c.held, func(r *raft.Record) bool { return r.At.Index > max(last, 0) })
 	c.applyRecord()
 }
 
-// purgeRecords forgets those that were replaced before the base.
+// purgeRecords drops the membership records that a newer record at or before the base of the log has replaced.
 func (c *Core) purgeRecords() {
 	for len(c.held) > 1 && c.held[1].At.Index <= c.log.Base.Index {
 		c.held = c.held[1:]
 	}
 }
 
-// applyRecord takes the peers from the newest record. What is known of a member stays as long as its key does.
+// applyRecord rebuilds the list of peers from the newest membership record. A peer keeps its replication progress
+// unless its key has changed.
 func (c *Core) applyRecord() {
 	var peers []*member
 	for _, m := range c.record().Members {
@@ -119,15 +126,16 @@ func (c *Core) applyRecord() {
 	c.peers = peers
 }
 
-// stands says whether this node may be elected: it has all that it promised, under the key of a voter.
+// stands reports whether this node may run for election. The newest membership record must list its id and key as a
+// voter, and the node must be neither recovering nor waiting for the founding of a generation to end.
 func (c *Core) stands() bool {
 	m, ok := c.record().Member(c.cfg.ID)
 	return ok && m.Voter && m.Key == c.hard.Key && c.hard.Voter && !c.hard.Founding
 }
 
-// admitMember refuses a message that is from or for the wrong node. A request of a group whose members have changed is
-// taken from anybody: this node may have missed the change, and must not hold up the others. Only answers are counted,
-// so only they must come from a member as the record has it.
+// admitMember refuses a message with the wrong sender or receiver. Once the members have changed, a request is accepted
+// from any sender, because this node may have missed a change and must not hold up the others. Answers are counted for
+// quorums, so they must come from a member with the id and key in the newest record.
 func (c *Core) admitMember(m *raft.Message) raft.Reason {
 	d := c.peer(m.From)
 	switch {
@@ -136,18 +144,20 @@ func (c *Core) admitMember(m *raft.Message) raft.Reason {
 	case m.From == c.cfg.ID || m.From == "":
 		return raft.UnknownPeer
 	case m.Type == raft.ReadIndexAnswer && m.RecordIndex > 0:
-		return raft.OK // from a leader that the record may not name yet; its nonce shows whom it is for
+		// The local record may not list this leader yet. The nonce proves that the answer is meant for this node.
+		return raft.OK
 	case m.Type.IsAnswer() && (d == nil || m.FromKey != d.Key):
 		return raft.UnknownPeer
 	case m.Peers != nil && !c.hard.Voter:
-		return raft.OK // from a leader that the configuration may lack
+		return raft.OK // The configuration of a recovering node may be wrong, and lack this leader.
 	case d == nil && m.RecordIndex == 0 && c.record().At.Index == 0:
 		return raft.UnknownPeer
 	}
 	return raft.OK
 }
 
-// knowsRemoved says whether the sender of a request is no member any more, and does not know it.
+// knowsRemoved reports whether the sender of a request has been removed by a committed membership record that the
+// sender does not have.
 func (c *Core) knowsRemoved(m *raft.Message) bool {
 	r := c.record()
 	member, ok := r.Member(m.From)
@@ -155,7 +165,7 @@ func (c *Core) knowsRemoved(m *raft.Message) bool {
 	return !named && r.At.Index > m.RecordIndex && c.recordCommitted()
 }
 
-// stamp fills in what every message says about its sender and its receiver.
+// stamp fills in the fields that identify the sender and the receiver of a message.
 func (c *Core) stamp(m *raft.Message, to raft.NodeID) {
 	m.From, m.To, m.Generation, m.RecordIndex = c.cfg.ID, to, c.hard.Generation, c.record().At.Index
 	m.Group, m.PeersSum = c.hard.Group, c.peersSum()

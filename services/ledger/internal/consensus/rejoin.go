@@ -6,20 +6,29 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// rejoin makes a node that lost its disk, and with it its votes, a voter again. See doc.go for why it is safe.
+// rejoin is the state of a recovering node that is trying to regain its vote, for example after it has lost its disk.
+// "Wiped nodes" in the package comment describes the procedure, and explains why it is safe.
 type rejoin struct {
-	nextAsk    raft.Ticks
-	leaderTerm raft.Term  // highest term whose leader answered
-	target     raft.Index // that leader's last entry when it answered first
-	founds     bool       // that leader was founding its generation
+	// nextAsk is when the node next sends Rejoin to all members.
+	nextAsk raft.Ticks
+	// leaderTerm is the highest term whose leader has answered, or NoTerm.
+	leaderTerm raft.Term
+	// target is that leader's last index in its first answer. The node must copy the log up to this index.
+	target raft.Index
+	// founds is true if that leader was founding a new generation when it answered.
+	founds bool
 }
 
-// rejoinAnswer is what a member has answered since this node began.
+// rejoinAnswer summarizes one member's answers to the Rejoin requests since this node started.
 type rejoinAnswer struct {
-	given    bool
-	intact   bool      // at least once with all that it had promised
-	term     raft.Term // the highest
-	peersSum uint64    // the last one that it has shown
+	// given is true if the member has answered at all.
+	given bool
+	// intact is true if the member has answered at least once while it was not recovering itself.
+	intact bool
+	// term is the highest term that the member has reported.
+	term raft.Term
+	// peersSum is the last nonzero Message.PeersSum that the member has reported.
+	peersSum uint64
 }
 
 func (c *Core) forgetRejoin() {
@@ -31,7 +40,7 @@ func (c *Core) forgetRejoin() {
 
 func (c *Core) tickRejoin() {
 	if c.now >= c.deadline {
-		c.leader = "" // it is silent, or has removed this node
+		c.leader = "" // The leader is down or unreachable, or it has removed this node.
 	}
 	if c.now < c.nextAsk {
 		return
@@ -46,7 +55,8 @@ func (c *Core) askAll() {
 	}
 }
 
-// askIfRemoved is what a node that may not stand does about a silent leader.
+// askIfRemoved handles the election timeout of a node that may not run for election. The leader may be silent because
+// this node was removed, so the node asks all members. Their answers set Message.Removed if it was.
 func (c *Core) askIfRemoved() {
 	c.leader = ""
 	c.resetElection()
@@ -72,7 +82,7 @@ func (c *Core) onRejoinAnswer(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// otherPeers returns a voter that counts with other founders than this node without a vote, or "".
+// otherPeers returns a voter that has reported different initial members than this recovering node has, or "".
 func (c *Core) otherPeers() raft.NodeID {
 	if c.hard.Voter || c.record().At.Index != 0 {
 		return ""
@@ -85,14 +95,16 @@ func (c *Core) otherPeers() raft.NodeID {
 	return ""
 }
 
-// tryRejoin makes this node a voter once all members have reported their terms, and its disk has all entries that a
-// leader of no lower term had after this node started. The node's vote in that term is for that leader, and its key is
-// the record's.
+// tryRejoin makes a recovering node a voter again if its rejoin is complete. All members must have reported their
+// terms, and none of these may exceed the leader's term. The node must also have flushed all entries that the leader
+// had when it first answered. The node then records a vote for that leader, and takes its key from the membership
+// record.
 func (c *Core) tryRejoin() {
 	if c.hard.Voter || c.leader == "" || c.leaderTerm != c.hard.Term || c.matched < c.target {
 		return
 	}
-	// A Ready saves the hard state first, so what earns the vote must be durable before it.
+	// The driver saves the hard state before the log, so the required entries must already be durable. Otherwise a
+	// crash could leave a voter that lacks them.
 	if c.out.truncation != nil || c.flush.durable < max(c.target, c.record().At.Index) {
 		return
 	}

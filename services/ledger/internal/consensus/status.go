@@ -5,43 +5,56 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Status is the group as this node sees it.
+// Status is a snapshot of the group as this node sees it.
 type Status struct {
 	SoftState
-	ID           raft.NodeID
-	Vote         raft.NodeID
-	First, Last  raft.Index // entries held; First is Last+1 when there are none
-	Committed    raft.Index
-	UnderLease   bool // a leader that may answer reads alone
+	ID   raft.NodeID
+	Vote raft.NodeID
+	// First and Last are the indexes of the first and the last entry in the log. First is Last+1 if the log is empty.
+	First, Last raft.Index
+	Committed   raft.Index
+	// UnderLease is true if this node is a leader that may answer reads without asking a quorum.
+	UnderLease   bool
 	WaitingReads int
-	OtherPeers   raft.NodeID  // a voter whose members are others, which keeps this node from its vote; empty: none
-	Peers        []PeerStatus // leader: its followers
-	Counters     Counters
+	// OtherPeers names a voter that reports different initial members, which keeps this recovering node from regaining
+	// its vote. It is normally empty.
+	OtherPeers raft.NodeID
+	// Peers describes the followers. It is empty unless this node is the leader.
+	Peers    []PeerStatus
+	Counters Counters
 }
 
-// PeerStatus is one follower as its leader sees it.
+// PeerStatus describes one follower as its leader sees it. See push.Dispatcher for the fields that it copies.
 type PeerStatus struct {
-	ID              raft.NodeID
-	State           push.State
-	Match, Next     raft.Index
-	Lag             raft.Index // entries it lacks
-	Commit          raft.Index // as it said last
+	ID          raft.NodeID
+	State       push.State
+	Match, Next raft.Index
+	// Lag is the number of the leader's entries after Match.
+	Lag raft.Index
+	// Commit is the commit index that the follower has reported.
+	Commit          raft.Index
 	InflightEntries raft.Index
 	InflightBytes   int64
-	Silent          raft.Ticks // since it answered as a voter
-	Learner         bool       // has not caught up after it lost its disk
-	Refused         raft.Reason
-	Conflicts       bool // it has committed entries that this leader does not have
-	Resets          int  // times that it began anew at this leader's first entry
-	NonVoter        bool
-	Answers         bool // lately, and with all that it has promised
-	CaughtUp        bool // it could be promoted
+	// Silent is the time since the follower last answered while it was not recovering.
+	Silent raft.Ticks
+	// Learner is true while the follower is recovering, for example after it has lost its disk.
+	Learner bool
+	Refused raft.Reason
+	// Conflicts is true if the follower has committed entries that this leader does not have.
+	Conflicts bool
+	// Resets counts how often the follower has emptied its log to continue at this leader's first entry.
+	Resets   int
+	NonVoter bool
+	// Answers is true if the follower has answered recently, is not recovering, and has no Conflicts.
+	Answers bool
+	// CaughtUp is true if the follower has kept up for long enough to be promoted to a voter.
+	CaughtUp bool
 }
 
-// Committed returns the commit index as far as this node has flushed the entries. The next Ready publishes it.
+// Committed returns the commit index, limited to the entries that this node has flushed. The next Ready publishes it.
 func (c *Core) Committed() raft.Index { return min(c.committed, c.flush.durable) }
 
-// Status copies what there is to see.
+// Status returns a snapshot of the core's state.
 func (c *Core) Status() Status {
 	s := Status{
 		SoftState: c.soft(), ID: c.cfg.ID, Vote: c.hard.Vote, First: c.log.Base.Index + 1, Last: c.log.Last,

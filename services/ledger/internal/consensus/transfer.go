@@ -5,9 +5,9 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Transfer hands leadership to another member (DLedger's LEADERSHIP_TRANSFER). It is refused at once when the target is
-// more than MaxTransferLag entries behind, silent or no voter. Until it ends, by a new leader or after TransferTimeout,
-// proposals are refused; SoftState.Transferee is the target.
+// Transfer begins to hand leadership to another member, like DLedger's LEADERSHIP_TRANSFER. It is refused if the target
+// is more than MaxTransferLag entries behind, does not answer, or cannot vote. Proposals are refused until a new leader
+// is elected or TransferTimeout has passed. Meanwhile, SoftState.Transferee names the target.
 func (c *Core) Transfer(now raft.Ticks, to raft.NodeID) raft.Reason {
 	c.clock(now)
 	d := c.peer(to)
@@ -26,14 +26,16 @@ func (c *Core) Transfer(now raft.Ticks, to raft.NodeID) raft.Reason {
 }
 
 func (c *Core) canTakeOver(d *member) bool {
-	if c.founding { // a restart would forget that it has forfeited its lease
+	if c.founding {
+		// A founder leads the same term again after a restart, and would have forgotten that the transfer ended its
+		// lease.
 		return false
 	}
 	return !d.NonVoter && !d.Learner && d.State == push.Appending &&
 		d.LastAnswer > c.now-c.cfg.ElectionMin && c.log.Last-d.Match <= c.cfg.MaxTransferLag
 }
 
-// askTransferee asks the target to begin once it has everything.
+// askTransferee sends TakeLeadership to d if d is the target of the transfer and has all entries.
 func (c *Core) askTransferee(d *member) {
 	if c.transferee != d.ID || c.transferAsked || d.State != push.Appending || d.Match < c.log.Last {
 		return
@@ -50,8 +52,9 @@ func (c *Core) onTakeLeadership() raft.Reason {
 	return raft.OK
 }
 
-// preferBetter begins a transfer to the member of the highest priority above this node's that could take over. One that does
-// not, for its disk may be full, is asked ever less often: each transfer costs proposals.
+// preferBetter begins a leadership transfer if a member with a higher priority than this node can take over. It chooses
+// the member with the highest priority. A transfer can fail, for example if the target's disk is full, and each attempt
+// blocks proposals. So the pause between attempts doubles each time.
 func (c *Core) preferBetter() {
 	var best *member
 	most := c.cfg.Priority[c.cfg.ID]

@@ -2,27 +2,33 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Start is what the driver found on disk.
+// Start is the state that the driver found on disk when the node started.
 type Start struct {
 	raft.HardState
-	Base      raft.Mark  // the entry before the first one held: {NoIndex, NoTerm}, or where a purge ended
-	Runs      []raft.Run // of the entries held, ascending
-	Last      raft.Index // last entry held, Base.Index when there is none
-	Committed raft.Index // as last published, never above Last; NoIndex when unknown
-	Floor     raft.Index // the entries before it are to be purged
-	// Records has the record in force at Base, unless the configured members are, and then the records in the log.
+	// Base is the entry just before the first entry of the log. It is the last purged entry, or {NoIndex, NoTerm}.
+	Base raft.Mark
+	// Runs gives the terms of the entries in the log, in ascending order.
+	Runs []raft.Run
+	// Last is the index of the last entry. It equals Base.Index if the log is empty.
+	Last raft.Index
+	// Committed is the last known commit index, or NoIndex if it is unknown. It must not exceed Last.
+	Committed raft.Index
+	// Floor is the purge floor: an operator has ordered that the entries before this index be purged.
+	Floor raft.Index
+	// Records lists the membership records, oldest first. It begins with the record that applies at Base, unless the
+	// initial members apply there, and continues with the records in the log.
 	Records []*raft.Record
-	// Learned is the last Ready.Learned, which counts in place of Config.Peers; nil: there was none.
+	// Learned is the last Ready.Learned that was saved. If it is not nil, it replaces Config.Peers.
 	Learned *raft.Record
 }
 
-// Role of a member. DLedger's UNKNOWN has no use here.
+// Role is a member's role in Raft. DLedger's role UNKNOWN has no counterpart.
 type Role uint8
 
-// Roles.
+// These are the roles.
 const (
 	Follower     Role = iota
-	PreCandidate      // asks whether it could win; its term has not moved
+	PreCandidate      // The node asks whether it could win an election, and has not raised its term yet.
 	Candidate
 	Leader
 )
@@ -31,44 +37,58 @@ func (r Role) String() string {
 	return [...]string{"FOLLOWER", "PRE_CANDIDATE", "CANDIDATE", "LEADER"}[r]
 }
 
-// SoftState is what an observer may want to see at once; it is not saved.
+// SoftState is the part of a node's state whose changes a Ready reports to observers. The driver need not save it.
 type SoftState struct {
-	Role       Role
-	Term       raft.Term
-	Leader     raft.NodeID // empty: not known
-	Transferee raft.NodeID // empty: no transfer under way
-	Voter      bool
-	// Contradicts is the leader whose log has other entries where this node has committed ones; empty: none.
+	Role Role
+	Term raft.Term
+	// Leader is the leader of Term. It is empty if this node knows no leader.
+	Leader raft.NodeID
+	// Transferee is the target of the leadership transfer that is in progress. It is empty if there is none.
+	Transferee raft.NodeID
+	// Voter is false while this node is recovering; see raft.HardState.
+	Voter bool
+	// Contradicts names a leader whose log conflicts with entries that this node has committed. It is normally empty.
 	Contradicts raft.NodeID
 
-	Record  *raft.Record // the newest; never nil
-	Key     raft.Key
-	Removed bool // another member has reported that this one was removed
+	// Record is the newest membership record. It is never nil.
+	Record *raft.Record
+	Key    raft.Key
+	// Removed is true if another member has reported that this node was removed from the group.
+	Removed bool
 
 	Group      raft.Identity
 	Generation raft.Generation
-	PeersSum   uint64 // as its messages have it
-	Blank      bool   // it holds nothing and has promised nothing, so it joins the first leader that reaches it
-	Founding   bool   // its generation takes no requests until the founder knows that a quorum has its log
+	// PeersSum is the hash of the initial members that this node puts into its messages; see raft.Message.
+	PeersSum uint64
+	// Blank is true if the node has no entries, no term and no right to vote. It then joins the group of the first
+	// leader that reaches it.
+	Blank bool
+	// Founding is true while this node waits for the founding of a new generation to end. The generation accepts no
+	// requests until its founder knows that a quorum has the founder's log.
+	Founding bool
 }
 
-// Truncation orders the entry log to remove all entries after Last. With Reset it removes all entries, and the log continues
-// after {Last, Term}, which the group has committed and purged.
+// Truncation orders the driver to remove all entries after Last from its log.
 type Truncation struct {
-	Last  raft.Index
-	Term  raft.Term
+	Last raft.Index
+	Term raft.Term
+	// Reset orders the driver to remove all entries instead. The log then continues after the entry (Last, Term), which
+	// the leader has committed and purged.
 	Reset bool
-	// Removed is the number of entries on disk that are removed.
+	// Removed is the number of written entries that the truncation removes.
 	Removed raft.Index
-	// Record is, with Reset, the one in force at Last; nil: the configured members.
+	// Record is used with Reset. It is the membership record that applies at Last, or nil if the initial members apply
+	// there.
 	Record *raft.Record
 }
 
-// ReadState answers a Read: the data up to Index, once committed here, is at least as new as the moment of the call.
+// ReadState is the answer to a call of Read. Once this node has committed Index, its log contains every entry that was
+// acknowledged before the call.
 type ReadState struct {
-	ID      uint64
-	Index   raft.Index
-	Refused raft.Reason // OK, or why the read must be repeated
+	ID    uint64
+	Index raft.Index
+	// Refused is OK, or the reason why the read has failed and must be repeated.
+	Refused raft.Reason
 }
 
 // Alarm is an event that should never happen and that an operator must see.
@@ -79,20 +99,34 @@ type Alarm struct {
 	Committed raft.Index
 }
 
-// Ready is the work of one round; see doc.go for the order it must be done in. Slices are valid until Advance.
+// Ready is a batch of work for the driver. The package comment gives the order in which it must be done. The slices are
+// valid until Advance.
 type Ready struct {
-	Learned    *raft.Record    // not nil: the members that the group began with, which are not Config.Peers
-	HardState  *raft.HardState // not nil: changed
-	Truncation *Truncation     // before Entries
-	Entries    []raft.Entry    // to append
-	Flush      bool            // sync all entries, these too, and then call Flushed
-	Messages   []raft.Message  // may leave once Entries are written
-	Promises   []raft.Message  // may leave once HardState and Truncation are synced; their entries are flushed
-	Committed  raft.Index
-	Reads      []ReadState
-	Soft       *SoftState // not nil: changed
-	Alarms     []Alarm
+	// Learned must be saved if it is not nil. It lists the group's initial members, which this node has learned from
+	// the leader and which differ from the ones that it was configured with.
+	Learned *raft.Record
+	// HardState must be saved if it is not nil.
+	HardState *raft.HardState
+	// Truncation, if it is not nil, must be carried out before Entries are written.
+	Truncation *Truncation
+	// Entries must be appended to the log.
+	Entries []raft.Entry
+	// Flush asks the driver to sync all written entries, including Entries, and then to call Flushed.
+	Flush bool
+	// Messages may be sent once Entries are written. They need not wait for the flush.
+	Messages []raft.Message
+	// Promises may be sent once HardState and Truncation are synced. The entries that they acknowledge have already
+	// been flushed.
+	Promises []raft.Message
+	// Committed is the commit index to publish. It never exceeds the last flushed entry.
+	Committed raft.Index
+	// Reads holds the answers to earlier calls of Read.
+	Reads []ReadState
+	// Soft is the new soft state, or nil if it has not changed.
+	Soft *SoftState
+	// Alarms must be logged.
+	Alarms []Alarm
 }
 
-// Source is where randomness comes from (math/rand/v2.Source).
+// Source supplies random numbers. Every math/rand/v2.Source implements it.
 type Source interface{ Uint64() uint64 }

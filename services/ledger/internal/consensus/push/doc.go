@@ -1,5 +1,6 @@
-// Package push is the leader's side of replication: one Dispatcher per follower, DLedger's EntryDispatcher, as a pure state
-// machine.
+// Package push is the leader's side of replication. The leader has one Dispatcher (DLedger's EntryDispatcher) for each
+// follower. A Dispatcher is a pure state machine that decides which message the follower gets next. These messages are
+// called pushes: COMPARE, TRUNCATE, APPEND and COMMIT.
 //
 //	                                    hint: probe again, O(terms)
 //	                                         ┌──┐
@@ -7,14 +8,22 @@
 //	                                         │                                      ▲    only the index moved)
 //	                                         └─ it has more, or has nothing ─▶ TRUNCATE
 //
-// COMPARE asks for the leader's last entry. The answer names the follower's nearest one, and each round skips a complete term of
-// one side. TRUNCATE removes the follower's own tail. If the leader has purged entries that the follower lacks, TRUNCATE makes it
-// start with an empty log at the leader's first entry. APPEND streams batches, limited by entries, bytes and batches in flight. A
-// batch that is not answered in time leads back to COMPARE. An ack counts for the rest of the term however late it comes, a
-// refusal only for the exchange that it belongs to (Seq). While Appends are frequent, the commit index travels with the
-// next one, and a COMMIT is sent only after CommitDelay.
+// COMPARE finds the last entry that both logs have in common. The leader first asks whether the follower has the
+// leader's last entry. The follower answers with its nearest entry that could be common, and the leader continues from
+// there. Each round skips a whole term of one of the two logs.
+//
+// TRUNCATE removes the follower's entries after the common entry. If the leader has already purged entries that the
+// follower lacks, TRUNCATE instead resets the follower: it empties its log and continues at the leader's first entry.
+//
+// APPEND streams batches of entries. Limits bounds the entries, bytes and batches that are in flight. If a batch is not
+// answered in time, the Dispatcher returns to COMPARE. A successful answer to APPEND or COMMIT is valid for the rest of
+// the term, however late it arrives. Any other answer is ignored once the Dispatcher has moved on (see Dispatcher.Seq).
+//
+// COMMIT carries only the commit index. While APPENDs are frequent, the next APPEND carries the index instead, and a
+// COMMIT is sent only if no APPEND follows within Limits.CommitDelay.
 //
 // A Quota can also limit the rate of APPEND to a follower that is far behind. It delays no other message.
 //
-// What this package does not do: it counts no quorum and moves no commit index; package consensus does, with what Acked says.
+// What this package does not do: it does not count the quorum or advance the commit index. Package consensus does that,
+// using Dispatcher.Acked.
 package push

@@ -2,17 +2,19 @@ package push
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Due puts what is due to the follower into v.Out. Call it whenever anything may have changed.
+// Due appends to v.Out the pushes that the follower should get now, including retries. The leader calls it after every
+// batch of inputs.
 func (d *Dispatcher) Due(v *View) {
 	if d.Match != d.progress || d.Match == v.Log.Last {
 		d.ProgressAt, d.progress = v.Now, d.Match
 	}
 	if d.State == Appending && len(d.inflight) > 0 && v.Now-d.inflight[0].sent >= v.Limits.Retry {
 		v.Retries++
-		d.compare(v.Log.End()) // one small question instead of the whole pipeline again: the follower may be gone
+		// The follower may be down, so send one small COMPARE instead of repeating all batches.
+		d.compare(v.Log.End())
 	}
 	if d.State == Appending && d.Next-1 < v.Log.Base.Index || d.State == Truncating && d.probe.Index < v.Log.Base.Index {
-		d.compare(v.Log.End()) // purged in the meantime
+		d.compare(v.Log.End()) // The leader has meanwhile purged the entries that the follower needs.
 	}
 	d.HeldBack = false
 	switch d.State {
@@ -24,7 +26,8 @@ func (d *Dispatcher) Due(v *View) {
 	}
 }
 
-// ask sends the one COMPARE or TRUNCATE that is out at a time.
+// ask sends the COMPARE or TRUNCATE of the current state. Only one such request is outstanding at a time, and it is
+// repeated after Limits.Retry.
 func (d *Dispatcher) ask(v *View) {
 	if d.asked && v.Now-d.askedAt < v.Limits.Retry {
 		return
@@ -37,16 +40,19 @@ func (d *Dispatcher) ask(v *View) {
 	if d.State == Truncating {
 		m.Type, m.Reset, m.Nonce = raft.Truncate, d.reset, d.nonce
 	}
-	if d.reset { // Due has seen to it that the probe is the base
+	if d.reset {
+		// Due has ensured that probe is still the base of the log, so BaseRecord applies at probe.
 		m.Base = v.BaseRecord
 	}
 	v.send(d, m)
 }
 
-// pushEntries fills the pipeline up to its limits.
+// pushEntries sends Appends until the follower has been sent all entries, or until a limit or the quota stops it.
 func (d *Dispatcher) pushEntries(v *View) {
 	end := v.Log.Last
-	if d.NonVoter { // else one that may not stand could have the longest log, and refuse every candidate
+	if d.NonVoter {
+		// A non-voter gets only committed entries. With the longest log it could refuse every candidate, and it cannot
+		// run for election itself.
 		end = v.Committed
 	}
 	for d.Next <= end && len(d.inflight) < v.Limits.MaxInflightBatches {
@@ -64,7 +70,7 @@ func (d *Dispatcher) pushEntries(v *View) {
 		}
 		n, size := v.extent(d.Next, min(entries, v.Limits.MaxBatchEntries), min(bytes, v.Limits.MaxBatchBytes))
 		if n <= 0 {
-			return // the log cannot read it now; the next Ready asks again
+			return // The log cannot read the entry now. The next call of Due tries again.
 		}
 		if quota != nil {
 			quota.Spend(v.Now, size)
@@ -84,7 +90,8 @@ func (d *Dispatcher) pushEntries(v *View) {
 	}
 }
 
-// extent measures the next batch, from the log or from what is about to be saved.
+// extent returns the number and total size of the entries of a batch that begins at first. A batch consists either of
+// written entries or of pending ones, never of both.
 func (v *View) extent(first raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64) {
 	if first <= v.Written {
 		return v.Store.Extent(first, v.Written, maxEntries, maxBytes)
@@ -100,7 +107,8 @@ func (v *View) extent(first raft.Index, maxEntries int, maxBytes int64) (count i
 	return count, bytes
 }
 
-// pushCommit sends the commit index to a follower that gets no Append.
+// pushCommit sends a COMMIT if no Append has carried the current commit index to the follower. It repeats the COMMIT
+// after Limits.Retry until the follower reports that index.
 func (d *Dispatcher) pushCommit(v *View) {
 	want := min(v.Committed, d.Match)
 	if d.Commit >= want || d.commitSent >= want && v.Now-d.commitAt < v.Limits.Retry {
@@ -118,7 +126,7 @@ func (d *Dispatcher) pushCommit(v *View) {
 	d.commitSent, d.commitAt = want, v.Now
 }
 
-// Answered takes the answer to a push.
+// Answered handles the follower's answer to a push. It returns OK, or the reason why the answer was rejected.
 func (d *Dispatcher) Answered(v *View, m *raft.Message) raft.Reason {
 	if m.Seq > d.Seq || m.Refused == raft.OK && m.Type != raft.CompareAnswer && m.Index > v.Log.Last {
 		return raft.BadMessage
@@ -136,10 +144,13 @@ func (d *Dispatcher) noteAnswer(v *View, m *raft.Message) {
 	}
 }
 
-// HeartbeatAnswered takes the answer to a heartbeat, which also shows that a follower lost its log.
+// HeartbeatAnswered handles the follower's answer to a heartbeat. If the answer shows that the follower has lost
+// entries, a new comparison begins.
 func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	d.noteAnswer(v, m)
-	if d.HeldBack { // The wait after a large entry must not let a purge overtake the follower.
+	if d.HeldBack {
+		// Waiting for the quota counts as progress. Otherwise, during the long wait after a large entry, a purge could
+		// remove entries that the follower still needs.
 		d.ProgressAt = v.Now
 	}
 	if m.Round >= d.Round {
@@ -147,21 +158,23 @@ func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	}
 	if !d.Learner {
 		d.Round = max(d.Round, m.Round)
-		short := v.Silence - max(0, m.Silence) // who is silent for less grants less
+		// A follower that refuses votes for a shorter time than the leader assumes supports a shorter lease.
+		short := v.Silence - max(0, m.Silence)
 		d.Lease = max(d.Lease, m.Sent-max(0, short))
 	}
 	if m.Sent <= d.answeredAt {
-		return // it may have been on its way while the follower's log grew
+		return // The answer may be older than the last answer to a push, so its End and Commit may be outdated.
 	}
 	d.Commit = m.Commit
 	if d.State == Appending && len(d.inflight) == 0 && m.End < d.Match {
-		d.compare(v.Log.End()) // it lost what it had
+		d.compare(v.Log.End()) // The follower has lost entries that it had acknowledged.
 	}
 }
 
-// Reconfirm compares again with a follower that has acknowledged entries only while it was no voter. One that was
-// restarted learns from it that its log is the leader's, and one that is a voter by now is counted. In a group that
-// appends, the next push does the same.
+// Reconfirm starts a new comparison with an idle follower that has acknowledged its last entries only while it was
+// recovering. The comparison has two purposes. A recovering follower that has restarted learns again that its log
+// matches the leader's log. A follower that has regained its vote acknowledges the entries again, so that they count
+// for the quorum. While entries are being appended, the next Append has the same effects.
 func (d *Dispatcher) Reconfirm(v *View) {
 	if d.State == Appending && len(d.inflight) == 0 && d.Match == v.Log.Last && (d.Learner || d.Acked < d.Match) {
 		d.compare(v.Log.End())
@@ -173,7 +186,7 @@ func (d *Dispatcher) onPushAnswer(v *View, m *raft.Message) raft.Reason {
 	d.Refused = m.Refused
 	switch {
 	case m.Refused == raft.OK && (m.Type == raft.AppendAnswer || m.Type == raft.CommitAnswer):
-		d.ack(m.Index) // true for the whole term, however late it comes
+		d.ack(m.Index) // An acknowledgement is valid for the whole term, however late it arrives.
 	case !current:
 		return raft.StaleAnswer
 	case m.Refused == raft.OK && m.Type == raft.TruncateAnswer:
@@ -189,7 +202,7 @@ func (d *Dispatcher) onPushAnswer(v *View, m *raft.Message) raft.Reason {
 		if r := d.locate(v, m); r != raft.OK {
 			return r
 		}
-	default: // refused for a reason that asking again at once would not change
+	default: // An immediate retry would be refused again, so the next COMPARE waits for Limits.Retry.
 		d.Conflicts = d.Conflicts || d.reset && m.Refused == raft.CommittedConflict
 		d.compare(v.Log.End())
 		d.asked, d.askedAt = true, v.Now
@@ -198,17 +211,19 @@ func (d *Dispatcher) onPushAnswer(v *View, m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// locate brings COMPARE one step on: the follower's entry at m.Index has m.LogTerm. Each answer skips a complete term of one
-// side, so that the common entry is found in O(terms).
+// locate performs one step of the search for the last common entry. The answer m gives a hint: the follower's entry at
+// m.Index has the term m.LogTerm. Each step skips a whole term of one of the two logs, so the number of steps depends
+// on the number of terms, not of entries.
 func (d *Dispatcher) locate(v *View, m *raft.Message) raft.Reason {
 	hint := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	d.nonce = m.Nonce
 	switch {
 	case v.Log.Has(hint):
 		d.common(hint, m.End)
-	case hint.Index <= m.Commit && hint.Index >= v.Log.Base.Index: // a committed entry that this leader does not have
+	case hint.Index <= m.Commit && hint.Index >= v.Log.Base.Index:
+		// The follower has committed an entry that this leader does not have.
 		d.Conflicts = true
-		d.compare(v.mark(hint.Index)) // shows the follower the local entry at that index
+		d.compare(v.mark(hint.Index)) // The next COMPARE shows the conflict to the follower too.
 		d.asked, d.askedAt = true, v.Now
 		return raft.CommittedConflict
 	case hint.Index <= v.Log.Base.Index:
@@ -220,7 +235,8 @@ func (d *Dispatcher) locate(v *View, m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// common begins to append after the last common entry, after a TRUNCATE where the follower has more.
+// common ends the search: at is the last common entry, and end is the follower's last index. If the follower has
+// entries after at, they are truncated first. Otherwise appending begins at once.
 func (d *Dispatcher) common(at raft.Mark, end raft.Index) {
 	d.Conflicts = false
 	d.enter(Appending)

@@ -2,52 +2,77 @@ package push
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Limits bound the pushes to one follower.
+// Limits sets the sizes and the timing of the pushes to one follower.
 type Limits struct {
-	Retry              raft.Ticks // a push that is not answered by then is repeated
-	MaxBatchEntries    int        // in one Append
-	MaxBatchBytes      int64      //
-	MaxInflightEntries int        // not answered yet
-	MaxInflightBytes   int64      //
-	MaxInflightBatches int        //
-	// CommitDelay is how long a new commit index waits for an Append to carry it, while Appends follow each other that
-	// closely. A COMMIT and its answer cost as much as an Append of one entry. 0: it is sent at once.
+	// Retry is how long the leader waits for the answer to a push before it tries again.
+	Retry raft.Ticks
+	// MaxBatchEntries is the most entries that one Append carries.
+	MaxBatchEntries int
+	// MaxBatchBytes is the most bytes that one Append carries. An entry that is larger is sent alone.
+	MaxBatchBytes int64
+	// MaxInflightEntries is the most entries that may be sent and not yet acknowledged.
+	MaxInflightEntries int
+	// MaxInflightBytes is the number of unacknowledged bytes at which the leader stops sending. The last entry that is
+	// sent may exceed it.
+	MaxInflightBytes int64
+	// MaxInflightBatches is the most Appends that may be sent and not yet acknowledged.
+	MaxInflightBatches int
+	// CommitDelay is how long a new commit index waits for an Append that can carry it. The wait applies only while
+	// Appends are less than CommitDelay apart. It saves a COMMIT and its answer, which cost as much as an Append of one
+	// entry. With 0, a COMMIT is sent at once.
 	CommitDelay raft.Ticks
-	// NewQuota makes the quota of a follower that lacks more than ThrottlePoint bytes. If it is nil, there is none.
-	NewQuota      func() Quota
+	// NewQuota creates the rate limit for one follower. If it is nil, no rate is limited.
+	NewQuota func() Quota
+	// ThrottlePoint is the lag, in bytes of committed entries, above which the quota applies to a follower.
 	ThrottlePoint int64
 }
 
-// Log is what is asked of the entry log, which holds all entries up to the last Advance.
+// Log tells a Dispatcher the sizes of stored entries, so that it can form batches. The log must contain all entries
+// that the core had handed out by its last Advance.
 type Log interface {
-	// Extent returns how many entries from first to last, at most maxEntries, take together at most maxBytes, and the bytes
-	// they take. The first is counted whatever its size.
+	// Extent measures a batch that begins at entry first and ends no later than entry last. It returns the number and
+	// total size of the entries that fit into maxEntries and maxBytes. The first entry is included even if it is larger
+	// than maxBytes. The count is 0 if the entries cannot be read now.
 	Extent(first, last raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64)
 	// Distance returns the bytes from the start of entry first to the end of entry last, or 0 if it cannot read them now.
 	Distance(first, last raft.Index) int64
 }
 
-// View is the leader as its dispatchers see it, and where they put what they send.
+// View is the part of the leader's state that its dispatchers read. It also collects their output, in Out, Delayed and
+// Retries. The leader refreshes it before it calls a Dispatcher.
 type View struct {
-	Self        raft.NodeID
-	Term        raft.Term
-	Group       raft.Identity
-	Generation  raft.Generation
-	PeersSum    uint64
-	Key         raft.Key
-	RecordIndex raft.Index   // of the newest record
-	BaseRecord  *raft.Record // in force at the base; nil: the configured members
-	Now         raft.Ticks
-	Log         *raft.Lineage
-	Committed   raft.Index
-	Limits      *Limits
-	Silence     raft.Ticks   // that the lease is reckoned with
-	Store       Log          // entries up to Written
-	Written     raft.Index   //
-	Pending     []raft.Entry // entries behind it, which are being saved
-	Out         []raft.Message
-	Delayed     bool   // a COMMIT waits for CommitDelay, or an APPEND for its quota
-	Retries     uint64 // pushes that were not answered in time
+	// Self and the next six fields identify the leader. They are copied into every push; see raft.Message.
+	Self       raft.NodeID
+	Term       raft.Term
+	Group      raft.Identity
+	Generation raft.Generation
+	PeersSum   uint64
+	Key        raft.Key
+	// RecordIndex is the index of the leader's newest membership record.
+	RecordIndex raft.Index
+	// BaseRecord is the membership record that applies at Log.Base. It is nil if the initial members apply there.
+	BaseRecord *raft.Record
+	// Now is the current time on the leader's clock.
+	Now raft.Ticks
+	// Log holds the index and term of each entry of the leader, including the Pending ones.
+	Log *raft.Lineage
+	// Committed is the leader's commit index.
+	Committed raft.Index
+	Limits    *Limits
+	// Silence is how long the leader's lease assumes that a follower refuses to vote after a heartbeat.
+	Silence raft.Ticks
+	// Store measures the entries up to Written.
+	Store Log
+	// Written is the index of the last entry that has been written to Store. It need not be flushed yet.
+	Written raft.Index
+	// Pending holds the entries after Written, which the next Ready will write.
+	Pending []raft.Entry
+	// Out collects the messages that the dispatchers want to send.
+	Out []raft.Message
+	// Delayed is set when a COMMIT waits for CommitDelay, or an APPEND waits for its quota.
+	Delayed bool
+	// Retries counts the pushes that were not answered in time.
+	Retries uint64
 }
 
 func (v *View) send(to *Dispatcher, m raft.Message) {
@@ -57,7 +82,7 @@ func (v *View) send(to *Dispatcher, m raft.Message) {
 	v.Out = append(v.Out, m)
 }
 
-// mark is the leader's entry at i, or its last one.
+// mark returns the index and term of the leader's entry i. If the log does not hold i, it returns the last entry.
 func (v *View) mark(i raft.Index) raft.Mark {
 	if t, ok := v.Log.Term(i); ok && i < v.Log.Last {
 		return raft.Mark{Index: i, Term: t}

@@ -1,9 +1,9 @@
-// Package raft has the types that a ledger's group shares: indexes, terms, entries, the messages between members, the reasons
-// for refusing them, and the lineage, which describes the terms of a complete log in a few bytes.
+// Package raft defines the types that the ledger's packages share: indexes, terms, entries, the messages between
+// members, and the reasons for refusing a message. It also has Lineage, a compact description of the terms in a log.
 //
-// The message types keep the names of DLedger's pushes (PushEntryRequest.Type) and elections. Their rules are in package
-// consensus.
+// The message types have the names of DLedger's pushes (PushEntryRequest.Type) and election requests. Package consensus
+// describes the protocol and its vocabulary.
 //
-// What this package does not do: it decides nothing and has no format; package peer says how messages look on the wire, and
-// package entrylog how entries look on disk.
+// What this package does not do: it makes no decisions and defines no encoding. Package peer encodes messages for the
+// network, and package entrylog encodes entries for the disk.
 package raft

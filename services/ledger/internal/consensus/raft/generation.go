@@ -2,13 +2,18 @@ package raft
 
 import "fmt"
 
-// Generation is one history of a group's log. A recovery begins a new one, in which terms and indexes may stand for
-// other entries than before. The zero value is the first.
+// Generation identifies one history of a group's log. When an operator recovers a group from one surviving node, a new
+// generation begins, in which an index and a term may denote another entry than before. The zero value is the first
+// generation.
 type Generation struct {
-	Number uint64 // one more than the parent's
-	ID     uint64 // distinguishes generations of one number; the later one has the higher
-	Parent uint64 // ID of the generation that it was recovered from
-	Shared Index  // the entries up to here are the parent's committed ones
+	// Number is one more than the Number of the parent generation.
+	Number uint64
+	// ID distinguishes generations with the same Number. The later generation has the higher ID.
+	ID uint64
+	// Parent is the ID of the generation from which this one was recovered.
+	Parent uint64
+	// Shared is the survivor's commit index at the recovery. Both generations have the same entries up to it.
+	Shared Index
 }
 
 // After reports whether g is newer than o.
@@ -18,8 +23,10 @@ func (g Generation) After(o Generation) bool {
 
 func (g Generation) String() string { return fmt.Sprintf("%d.%x", g.Number, g.ID) }
 
-// Suffix follows the group's name where releases compare names that know neither generations nor changes of members,
-// so that they refuse what they would misread. It is empty for a group that has had neither.
+// Suffix returns the text that is appended to the group's name in messages and on disk. Older versions know neither
+// generations nor membership changes, but they compare names, so the suffix makes them refuse data that they would
+// misread. changed says whether the members have ever changed. The suffix is empty for a group that has had neither a
+// recovery nor a membership change.
 func Suffix(g Generation, changed bool) string {
 	suffix := ""
 	if g.Number > 0 {
@@ -31,8 +38,9 @@ func Suffix(g Generation, changed bool) string {
 	return suffix
 }
 
-// Recovered returns the hard state with which the node self founds a new generation of the given id. Its log ends with
-// the term last, and is committed up to the given index. Only an operator's explicit order may write it.
+// Recovered returns the hard state with which the node self founds a new generation with the given id. last is the term
+// of the node's last entry, and committed is its commit index. The result may be saved only on an operator's explicit
+// order.
 func (h HardState) Recovered(self NodeID, id uint64, last Term, committed Index) HardState {
 	return HardState{
 		Term: max(h.Term, last) + 1, Vote: self, Voter: true, Founding: true, Group: h.Group,

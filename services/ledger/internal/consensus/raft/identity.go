@@ -2,15 +2,16 @@ package raft
 
 import "fmt"
 
-// Identity tells a group from all others that had or will have its name. A recovery keeps it.
+// Identity distinguishes a group from all earlier and later groups with the same name. A recovery does not change it.
 type Identity struct {
-	ID uint64 // random; 0: none yet
-	// Settled: every member has the id, so a node with entries and another id is no member. Until then the id of the
-	// leader counts.
+	// ID is a random number. It is 0 while the group has no id.
+	ID uint64
+	// Settled is true once every member is known to have the ID. From then on, a node with entries and another ID is
+	// not a member. Until then, followers adopt the ID of their leader.
 	Settled bool
 }
 
-// Excludes reports whether the two are known to be of different groups.
+// Excludes reports whether i and o are known to belong to different groups.
 func (i Identity) Excludes(o Identity) bool { return i.ID != o.ID && (i.Settled || o.Settled) }
 
 func (i Identity) String() string { return fmt.Sprintf("%016x", i.ID) }

@@ -2,15 +2,19 @@ package raft
 
 import "sort"
 
-// Lineage knows the term of every entry held, as runs of equal terms: 16 bytes an election, until a purge. Only its methods
-// change it.
+// Lineage records the term of every entry in a log, without the payloads. It stores runs of entries with equal terms,
+// so it needs only 16 bytes for each term. Its fields may be read, but only its methods may change them.
 type Lineage struct {
-	Base Mark // the entry before the first
+	// Base is the entry just before the first entry of the log. It is the last purged entry, or {NoIndex, NoTerm}.
+	Base Mark
+	// Runs covers the entries from Base.Index+1 to Last, with strictly ascending indexes and terms.
 	Runs []Run
+	// Last is the index of the last entry. It equals Base.Index if the log is empty.
 	Last Index
 }
 
-// NewLineage takes over what was found on disk; ok is false when it contradicts itself. The runs are copied.
+// NewLineage builds a Lineage from the state that was found on disk, and copies the runs. ok is false if the arguments
+// contradict each other.
 func NewLineage(base Mark, held []Run, last Index) (lineage Lineage, ok bool) {
 	l := Lineage{Base: base, Runs: append([]Run(nil), held...), Last: last}
 	if l.Base.Index < NoIndex || l.Last < l.Base.Index || (l.Last > l.Base.Index) != (len(l.Runs) > 0) {
@@ -19,7 +23,7 @@ func NewLineage(base Mark, held []Run, last Index) (lineage Lineage, ok bool) {
 	before := Run{First: l.Base.Index, Term: l.Base.Term}
 	for i, r := range l.Runs {
 		follows := r.First > before.First && r.Term > before.Term
-		if i == 0 { // the first run may go on with the base's term
+		if i == 0 { // The first run may have the same term as the base.
 			follows = r.First == before.First+1 && r.Term >= before.Term
 		}
 		if !follows || r.First > l.Last || r.Term < 0 {
@@ -30,7 +34,7 @@ func NewLineage(base Mark, held []Run, last Index) (lineage Lineage, ok bool) {
 	return l, true
 }
 
-// Term returns the term of entry i; ok only from the base to the end.
+// Term returns the term of entry i. ok is false unless Base.Index <= i <= Last.
 func (l *Lineage) Term(i Index) (t Term, ok bool) {
 	switch {
 	case i < l.Base.Index || i > l.Last:
@@ -42,13 +46,13 @@ func (l *Lineage) Term(i Index) (t Term, ok bool) {
 	return l.Runs[n-1].Term, true
 }
 
-// Has says whether the entry is the base or among those held.
+// Has reports whether the log's base or one of its entries has the index and term of m.
 func (l *Lineage) Has(m Mark) bool {
 	t, ok := l.Term(m.Index)
 	return ok && t == m.Term
 }
 
-// End returns the last entry, the base where none is held.
+// End returns the last entry, or the base if the log is empty.
 func (l *Lineage) End() Mark {
 	if len(l.Runs) == 0 {
 		return l.Base
@@ -56,7 +60,8 @@ func (l *Lineage) End() Mark {
 	return Mark{Index: l.Last, Term: l.Runs[len(l.Runs)-1].Term}
 }
 
-// Floor returns the last entry at or before m.Index whose term is not above m.Term, or the base.
+// Floor returns the last entry at or before m.Index whose term is at most m.Term. If there is none, it returns the
+// base.
 func (l *Lineage) Floor(m Mark) Mark {
 	at := min(m.Index, l.Last)
 	for k := len(l.Runs) - 1; k >= 0; k-- {
@@ -78,7 +83,7 @@ func (l *Lineage) Append(t Term) {
 	}
 }
 
-// Truncate drops what lies after last.
+// Truncate removes the entries after last.
 func (l *Lineage) Truncate(last Index) {
 	for len(l.Runs) > 0 && l.Runs[len(l.Runs)-1].First > last {
 		l.Runs = l.Runs[:len(l.Runs)-1]
@@ -86,11 +91,11 @@ func (l *Lineage) Truncate(last Index) {
 	l.Last = last
 }
 
-// Purge makes entry i the base.
+// Purge removes the entries up to and including i, which becomes the base.
 func (l *Lineage) Purge(i Index) {
 	t, _ := l.Term(i)
 	n := sort.Search(len(l.Runs), func(k int) bool { return l.Runs[k].First > i+1 })
-	rest := append([]Run(nil), l.Runs[max(0, n-1):]...) // a copy, so that the old runs can go
+	rest := append([]Run(nil), l.Runs[max(0, n-1):]...) // The copy lets the purged runs be garbage collected.
 	switch {
 	case i == l.Last:
 		rest = nil

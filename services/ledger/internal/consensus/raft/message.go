@@ -3,27 +3,54 @@ package raft
 // MessageType names a message. The four pushes and their answers keep DLedger's names.
 type MessageType uint8
 
-// Messages. "echo" fields come back unchanged in the answer.
+// These are the message types. Each comment names the fields of Message that the type uses. An answer repeats the Seq,
+// Round, Sent and ReadID of its request.
 const (
-	Compare         MessageType = iota + 1 // Index, LogTerm: do you hold this entry?; Seq echo
-	CompareAnswer                          // Index, LogTerm: my nearest entry not above; End; Nonce: this incarnation of the node
-	Truncate                               // Index, LogTerm: the last entry to keep; Reset: begin anew after it; Nonce of the answer it rests on; Seq echo
-	TruncateAnswer                         // Index, End
-	Append                                 // Index, LogTerm: the entry before; Count, Bytes (out), Entries (in); Commit; Seq echo
-	AppendAnswer                           // Index: my log equals yours up to it, durably; End, Commit. Refused: Index, LogTerm as in CompareAnswer
-	Commit                                 // an Append without entries; moves only the commit index
-	CommitAnswer                           // as AppendAnswer
-	Heartbeat                              // Round, Sent echo; Floor, Peers
-	HeartbeatAnswer                        // End, Commit, Silence, Floor, Full
-	PreVote                                // Term: the one asked for; Index, LogTerm: the log's end
-	PreVoteAnswer                          // granted: Term as asked for; Refused: the voter's Term
-	Vote                                   // Index, LogTerm: the log's end; Force: the leader wants it
-	VoteAnswer                             //
-	TakeLeadership                         // from the leader to the one that shall follow it
-	ReadIndex                              // ReadID, Nonce echo
-	ReadIndexAnswer                        // Index, or Refused
-	Rejoin                                 // Nonce echo: asks for the term, and a leader for the end of its log
-	RejoinAnswer                           // Term, Leads, End
+	// Compare asks whether the follower has the entry (Index, LogTerm).
+	Compare MessageType = iota + 1
+	// CompareAnswer names, in Index and LogTerm, the follower's nearest entry that could be common to both logs. It
+	// also has the follower's End and Commit, and its Nonce.
+	CompareAnswer
+	// Truncate orders the follower to remove all entries after (Index, LogTerm). With Reset, the follower empties its
+	// log and continues after that entry. Nonce is copied from the answer on which the order is based.
+	Truncate
+	// TruncateAnswer confirms that the follower has the leader's log up to Index. End is its last index.
+	TruncateAnswer
+	// Append carries the entries that follow the entry (Index, LogTerm), and the commit index in Commit. An outgoing
+	// Append describes the entries by Count and Bytes, and an incoming one has them in Entries.
+	Append
+	// AppendAnswer confirms that the follower's log is durable and equal to the leader's log up to Index. It also has
+	// the follower's End and Commit. In a refusal, Index and LogTerm are a hint, as in CompareAnswer.
+	AppendAnswer
+	// Commit is an Append without entries. It only advances the follower's commit index.
+	Commit
+	// CommitAnswer has the same fields as AppendAnswer.
+	CommitAnswer
+	// Heartbeat asserts the sender's leadership. It uses Round, Sent, Floor and Peers.
+	Heartbeat
+	// HeartbeatAnswer reports the follower's End, Commit, Silence, Floor and Full.
+	HeartbeatAnswer
+	// PreVote asks whether the receiver would vote for the sender in Term, which is the sender's next term. Index and
+	// LogTerm name the sender's last entry.
+	PreVote
+	// PreVoteAnswer has the requested Term if it grants the pre-vote, and the voter's own Term if it refuses.
+	PreVoteAnswer
+	// Vote asks for the receiver's vote. Index and LogTerm name the candidate's last entry. It may set Force.
+	Vote
+	// VoteAnswer grants the vote if Refused is OK.
+	VoteAnswer
+	// TakeLeadership is sent by a leader to its chosen successor, which then starts an election at once.
+	TakeLeadership
+	// ReadIndex asks the leader for the index that a linearizable read on a follower must wait for. It uses ReadID and
+	// Nonce.
+	ReadIndex
+	// ReadIndexAnswer has that index in Index, unless it is a refusal. It repeats the Nonce of the request.
+	ReadIndexAnswer
+	// Rejoin asks a member for its term, and a leader also for its last index. A recovering node sends it to regain its
+	// vote, and a node that cannot be elected sends it to learn whether it was removed. It uses Nonce.
+	Rejoin
+	// RejoinAnswer reports the member's Term, Leads, Founds and End. It repeats the Nonce of the request.
+	RejoinAnswer
 	lastType
 )
 
@@ -35,72 +62,108 @@ var typeNames = [...]string{
 
 func (t MessageType) String() string { return typeNames[min(int(t), len(typeNames)-1)] }
 
-// Message is what members say to each other. Which fields count is said at the types.
+// Message is a request or an answer from one member to another. The constants of MessageType say which fields each type
+// uses.
 type Message struct {
 	Type     MessageType
 	From, To NodeID
-	Term     Term // of the sender
+	// Term is the sender's current term, except in a PreVote and in the answer that grants it.
+	Term Term
 
-	Group      Identity   // of the sender
-	Generation Generation // of the sender
-	PeersSum   uint64     // Record.Sum of a voter whose members have never changed; else 0
-	Peers      *Record    // Heartbeat: the members, if they have never changed and the receiver may have no vote
-	// Keys: of a request the sender's own, and the receiver's as the sender's record has it. An answer swaps them.
+	// Group is the identity of the sender's group.
+	Group Identity
+	// Generation is the generation of the sender's log.
+	Generation Generation
+	// PeersSum is the Record.Sum of the sender's initial members. It lets voters detect that they were configured with
+	// different members. It is 0 if the sender is recovering, was added later, or has a membership record.
+	PeersSum uint64
+	// Peers lists the initial members in a Heartbeat, so that a recovering follower can learn them. It is only set if
+	// the members have never changed and the follower may be recovering.
+	Peers *Record
+	// FromKey and ToKey are the member keys of the sender and the receiver. A request takes ToKey from the sender's
+	// membership record. An answer has the keys of its request, swapped.
 	FromKey, ToKey Key
-	RecordIndex    Index   // of the sender's newest record; 0: its members have never changed
-	Base           *Record // Truncate with Reset: the record in force at Index; nil: the configured members
+	// RecordIndex is the index of the sender's newest membership record, or 0 if its members have never changed.
+	RecordIndex Index
+	// Base is set in a Truncate with Reset. It is the membership record that applies at Index, or nil if the initial
+	// members apply there.
+	Base *Record
 
+	// Index and LogTerm name an entry. The message type determines which one.
 	Index   Index
 	LogTerm Term
-	Commit  Index
-	End     Index // last entry of the sender
-	Floor   Index // the entries before it are to be purged
+	// Commit is a commit index: the one that a push announces, or the follower's own in an answer.
+	Commit Index
+	// End is the index of the sender's last entry.
+	End Index
+	// Floor is the purge floor: an operator has ordered that the entries before this index be purged.
+	Floor Index
 
-	Count   int     // Append, outgoing: entries Index+1 to Index+Count, which the driver adds from its log
-	Bytes   int64   // Append, outgoing: what they take
-	Entries []Entry // Append, incoming
+	// Count is the number of entries in an outgoing Append. The driver reads the entries Index+1 to Index+Count from
+	// its log when it sends the message.
+	Count int
+	// Bytes is the total size of the entries in an outgoing Append.
+	Bytes int64
+	// Entries holds the entries of an incoming Append.
+	Entries []Entry
 
-	Seq   uint64
+	// Seq numbers the leader's exchange with one follower, so that late answers to pushes can be recognized.
+	Seq uint64
+	// Round numbers the heartbeats of one leadership.
 	Round uint64
-	Sent  Ticks // on the leader's clock
-	// Silence is how long after the heartbeat the sender votes for no other candidate.
+	// Sent is the time on the leader's clock at which it sent the heartbeat.
+	Sent Ticks
+	// Silence is how long after this heartbeat the follower will refuse to vote for another candidate.
 	Silence Ticks
-	Nonce   uint64
-	ReadID  uint64
+	// Nonce is a random number that identifies one start of a node's process. It keeps a restarted node from acting on
+	// messages that were meant for an earlier start.
+	Nonce uint64
+	// ReadID matches a ReadIndexAnswer with its request.
+	ReadID uint64
 
-	// The driver uses these two fields for its traces. The core neither reads nor sets them.
-	TraceParent string // the sender's span, as a W3C traceparent
-	Arrived     int64  // when the message reached this node, in Unix nanoseconds
+	// TraceParent identifies the sender's span, as a W3C traceparent. Only the driver uses it, for traces.
+	TraceParent string
+	// Arrived is when the message reached this node, in Unix nanoseconds. Only the driver uses it, for traces.
+	Arrived int64
 
+	// Refused is the reason why an answer refuses its request, or OK.
 	Refused Reason
-	Force   bool
-	Reset   bool
-	Full    bool // the sender has no room for entries
-	Leads   bool
-	Founds  bool // with Leads: as the founder of its generation
-	Removed bool // answers: a newer record than the receiver's is committed, and does not name it
-	Learner bool // answers: the sender is no voter yet, so that nothing it says may be counted
+	// Force marks a Vote in an election that the leader has asked for. Voters grant it even while that leader is alive.
+	Force bool
+	// Reset marks a Truncate that empties the follower's log.
+	Reset bool
+	// Full is true if the sender's disk has no room for entries.
+	Full bool
+	// Leads is true in a RejoinAnswer if the sender is the leader.
+	Leads bool
+	// Founds is true in a RejoinAnswer if the sender leads as the founder of a new generation, without an election.
+	Founds bool
+	// Removed tells the receiver of an answer that it is no longer a member: the sender has a committed membership
+	// record that is newer than the receiver's record and does not list the receiver.
+	Removed bool
+	// Learner is true if the sender is recovering (HardState.Voter is false). Its answers count for no quorum.
+	Learner bool
 }
 
-// Valid says that t is one of the types above.
+// Valid reports whether t is a known message type.
 func (t MessageType) Valid() bool { return t > 0 && t < lastType }
 
-// answers holds the answer's type of every request that has one.
+// answers maps each request type to the type of its answer, if it has one.
 var answers = [lastType]MessageType{
 	Compare: CompareAnswer, Truncate: TruncateAnswer, Append: AppendAnswer, Commit: CommitAnswer, Heartbeat: HeartbeatAnswer,
 	PreVote: PreVoteAnswer, Vote: VoteAnswer, ReadIndex: ReadIndexAnswer, Rejoin: RejoinAnswer,
 }
 
-// Answer returns the type of the answer to t, 0 for none.
+// Answer returns the type of the answer to t, or 0 if t has no answer.
 func (t MessageType) Answer() MessageType { return answers[t] }
 
-// IsAnswer says that t answers a request.
+// IsAnswer reports whether t is the type of an answer.
 func (t MessageType) IsAnswer() bool { return t != TakeLeadership && answers[t] == 0 }
 
-// FromBlank says that the sender holds nothing and has promised nothing.
+// FromBlank reports whether the sender is blank: it has no entries, no term and no right to vote.
 func (m *Message) FromBlank() bool { return m.Learner && m.Term == 0 }
 
-// FromLeader says that only a leader of m.Term sends m.
+// FromLeader reports whether m has a type that only a leader sends.
 func (m *Message) FromLeader() bool {
 	switch m.Type {
 	case Compare, Truncate, Append, Commit, Heartbeat, TakeLeadership:

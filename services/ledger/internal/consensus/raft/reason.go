@@ -1,42 +1,42 @@
 package raft
 
-// Reason says why something was refused; nothing was changed when one other than OK is returned. It is no error, since each
-// caller has its own way to say it to whom it serves.
+// Reason says why a message or a client's request was refused. It is not an error type, because each caller translates
+// it into an error or a status of its own.
 type Reason uint8
 
-// Reasons.
+// These are the reasons. The core raises an Alarm for OtherLeader, CommittedConflict and TruncateCommitted.
 const (
 	OK                Reason = iota
-	BadMessage               // unknown type, or a number that cannot be
-	UnknownPeer              // the sender is no member, or claims to be this node
-	WrongTarget              // meant for another node
-	OldTerm                  // the sender's term is over
-	OtherLeader              // two leaders in one term; alarm
-	NotLeader                // only a leader can
-	NoLeader                 // no leader is known
-	StaleAnswer              // belongs to an exchange that is over
-	BadBatch                 // indexes with a gap, terms that fall or lie above the sender's, sizes out of bounds
-	Gap                      // the entry before is not there yet
-	Conflict                 // another entry has this index
-	CommittedConflict        // another entry has this index, and is committed; alarm
-	TruncateCommitted        // the truncation would remove committed entries; alarm
-	TruncateStale            // the truncation would remove entries known to be the leader's
-	CommitBeyondEnd          // committed more than this node can have
-	Overload                 // more unsaved bytes than allowed; the push is repeated
-	LeaderAlive              // no vote: a leader was seen within the election timeout
-	AlreadyVoted             // no vote: another has it, or the term has its leader
-	ShortLog                 // no vote: the candidate's log is older
-	NotVoter                 // not before this node has caught up
-	BadProposal              // no entries, a size out of bounds, or a kind that clients may not write
-	PendingFull              // too much uncommitted; DLedger's LEADER_PENDING_FULL
-	Transferring             // leadership is being handed over; DLedger's LEADER_TRANSFERRING
-	TransferLag              // the target is too far behind, silent, or no voter
-	ReadsFull                // too many reads wait
-	PurgeUncommitted         // only committed entries may be purged
-	WrongGeneration          // the sender's log has another history
-	Founding                 // a recovered group has no quorum of voters yet
-	WrongGroup               // the sender is of another group of the same name
-	PeersDiffer              // the sender counts with other members
+	BadMessage               // The type is unknown, or a field has an impossible value.
+	UnknownPeer              // The named node is not a member, or is this node itself.
+	WrongTarget              // The message is addressed to another node.
+	OldTerm                  // The message has an outdated term.
+	OtherLeader              // The sender claims to lead a term that has another leader.
+	NotLeader                // The request needs the leader, and this node does not lead.
+	NoLeader                 // This node knows no leader.
+	StaleAnswer              // The answer belongs to a request that is no longer current.
+	BadBatch                 // The entries of an Append have invalid indexes, terms, sizes or kinds.
+	Gap                      // The follower's log ends before the entry that the push builds on.
+	Conflict                 // The follower has a different entry at this index.
+	CommittedConflict        // A different entry is already committed at this index.
+	TruncateCommitted        // The truncation would remove committed entries.
+	TruncateStale            // The truncation is based on an outdated comparison of the logs.
+	CommitBeyondEnd          // The announced commit index lies beyond the follower's entries.
+	Overload                 // The follower has too many unwritten bytes. The leader will repeat the push.
+	LeaderAlive              // The voter has heard from a leader within the election timeout.
+	AlreadyVoted             // The voter has voted for another node, or knows the leader of this term.
+	ShortLog                 // The candidate's log is less up to date than the voter's log.
+	NotVoter                 // This node may not vote or be elected at present.
+	BadProposal              // The proposal is empty, or an entry has an invalid size or kind.
+	PendingFull              // Too many entries are uncommitted or unwritten (DLedger's LEADER_PENDING_FULL).
+	Transferring             // A leadership transfer is in progress (DLedger's LEADER_TRANSFERRING).
+	TransferLag              // The target of a transfer is too far behind, does not answer, or cannot vote.
+	ReadsFull                // Too many reads are waiting.
+	PurgeUncommitted         // The purge would remove entries that are not committed.
+	WrongGeneration          // The sender's log belongs to another generation.
+	Founding                 // The group was recovered, and does not have a quorum of voters yet.
+	WrongGroup               // The sender belongs to another group with the same name.
+	PeersDiffer              // The sender was configured with different initial members.
 	NumReasons
 )
 

@@ -6,28 +6,34 @@ import (
 	"slices"
 )
 
-// MaxMembers bounds a group, so that quorums are counted in fixed arrays.
+// MaxMembers is the largest size of a group. The limit lets the core count quorums in arrays of a fixed size.
 const MaxMembers = 15
 
-// Key distinguishes a member from all others that had or will have its id. The members that a group or a generation
-// began with have 0.
+// Key distinguishes a member from all earlier and later members with the same id. A node draws a random key when it is
+// added to a group. The initial members of a group or of a generation have the key 0.
 type Key uint64
 
 // Member is one node of a group.
 type Member struct {
-	ID      NodeID
-	Key     Key
-	Address string // where the others reach it; the core only hands it through
-	Voter   bool   // false: it copies the log, and is counted for nothing
+	ID  NodeID
+	Key Key
+	// Address is where the other members reach this one. The core stores it, but never connects to it.
+	Address string
+	// Voter is false for a non-voter, which copies the log but counts for no quorum.
+	Voter bool
 }
 
-// Record lists the members of a group. It is never changed: a change of members appends an entry with a new one.
+// Record is a membership record: the complete list of a group's members, which Raft calls a configuration. A Record is
+// immutable. A membership change appends an entry with a new Record.
 type Record struct {
-	// At is its entry. Index 0, which is always a no-op or a client's, stands for the members of the configuration.
+	// At names the log entry that holds the record. Index 0 means that the record lists the initial members and is not
+	// in the log. This is unambiguous, because entry 0 is always a no-op or a client's entry.
 	At Mark
-	// Generation is the ID of the one that it is meant for. A recovered log still has the records of its parents.
+	// Generation is the ID of the generation to which the record applies. A recovered log still contains records of
+	// earlier generations, which are ignored.
 	Generation uint64
-	Members    []Member // in the order of their ids
+	// Members is sorted by ID.
+	Members []Member
 }
 
 func (r *Record) String() string { return fmt.Sprintf("%v at %d/%d", r.Members, r.At.Index, r.At.Term) }
@@ -40,16 +46,16 @@ func (r *Record) Member(id NodeID) (m Member, ok bool) {
 	return Member{}, false
 }
 
-// Sum is the same for records with the same ids, and never 0.
+// Sum returns a hash of the members' ids. It is never 0.
 func (r *Record) Sum() uint64 {
 	h := fnv.New64a()
 	for _, m := range r.Members {
-		_, _ = h.Write(append([]byte(m.ID), 0)) // a hash does not fail
+		_, _ = h.Write(append([]byte(m.ID), 0)) // Writing to a hash never fails.
 	}
 	return h.Sum64() | 1
 }
 
-// Voters counts the members that decide.
+// Voters returns the number of voting members.
 func (r *Record) Voters() int {
 	n := 0
 	for _, m := range r.Members {

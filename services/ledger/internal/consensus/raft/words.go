@@ -1,70 +1,80 @@
 package raft
 
-// Index is the ordinal of an entry, from 0, as DLedger counts.
+// Index is the position of an entry in the log. As in DLedger, the first entry has the index 0.
 type Index int64
 
-// Term is the number of an election.
+// Term numbers the elections. Each term has at most one leader.
 type Term int64
 
-// NodeID names a member, as DLedger's selfId does ("n0").
+// NodeID names a member, for example "n0". It corresponds to DLedger's selfId.
 type NodeID string
 
-// Ticks is a moment, or a length of time, on the node's own monotonic clock. The unit is the driver's; all lengths of a
-// Config are in it.
+// Ticks is a point in time or a duration on the node's monotonic clock. The driver chooses the unit, and must use the
+// same unit for all durations in the core's configuration.
 type Ticks int64
 
-// What an empty log ends with.
+// NoIndex and NoTerm are the last index and the last term of a log that has never had an entry.
 const (
 	NoIndex Index = -1
 	NoTerm  Term  = -1
 )
 
-// Mark names one entry: by Raft's log matching two logs that share it are equal up to it.
+// Mark identifies an entry by its index and term. By Raft's log matching property, two logs that contain the same Mark
+// are equal up to that entry.
 type Mark struct {
 	Index Index
 	Term  Term
 }
 
-// Kind says who made an entry.
+// Kind says what an entry contains.
 type Kind uint8
 
-// Kinds of entries.
+// These are the kinds of entries.
 const (
-	Normal  Kind = iota // a client's
-	NoOp                // opens a term; its body is empty
-	Members             // changes the members; its body is a Record
+	Normal  Kind = iota // The entry holds a client's data.
+	NoOp                // The entry is the first of a leader's term, and has an empty body.
+	Members             // The entry holds a membership Record.
 )
 
-// Entry is one entry as the core sees it. The payload is handed through, never read and never copied; it belongs to the
-// driver and must not change until the Advance after the Ready that carries it.
+// Entry is a log entry as the core sees it.
 type Entry struct {
-	Index   Index
-	Term    Term
-	Kind    Kind
-	Size    int // bytes in the log, header included
+	Index Index
+	Term  Term
+	Kind  Kind
+	// Size is the number of bytes that the entry takes in the log, including its header.
+	Size int
+	// Payload belongs to the driver. The core passes it on without reading or copying it. It must not change until the
+	// Ready that carries the entry has been completed with Advance.
 	Payload []byte
-	Record  *Record // of Kind Members: what the payload says
+	// Record is the decoded payload of an entry of kind Members. It is nil for all other kinds.
+	Record *Record
 }
 
-// HardState is what must be durable before a promise leaves (DLedger's currterm file, and whether the node may vote).
+// HardState is the state that a node must make durable before it sends a vote or an acknowledgement. Term and Vote
+// correspond to DLedger's currterm file.
 type HardState struct {
-	Term  Term
-	Vote  NodeID // empty: none in this term
-	Voter bool   // false on a node that was wiped or added empty, until it has caught up; see doc.go
+	Term Term
+	// Vote is the candidate that this node has voted for in Term. It is empty if the node has not voted.
+	Vote NodeID
+	// Voter is true if the node still has all votes and entries that it has ever confirmed. It is false while the node
+	// is recovering, for example after it has lost its disk. It is independent of Member.Voter, which is the role that
+	// an operator has assigned.
+	Voter bool
 
-	Key        Key // under which it has promised all this
+	// Key is the member key under which the node gives its votes and acknowledgements.
+	Key        Key
 	Group      Identity
 	Generation Generation
-	// Founding: Vote has founded the generation, and leads Term without an election until a quorum has its log. Any
-	// other node does not stand until it knows that this is over.
+	// Founding is true while a new generation is being founded. Vote then names the founder, which leads Term without
+	// an election until a quorum has its log. No other node runs for election until it knows that the founding is over.
 	Founding bool
 }
 
-// Bootstrap is the hard state of a node of a brand-new group. Only an operator's explicit order may write it: a node whose
-// disk is merely empty starts with the zero HardState.
+// Bootstrap returns the hard state of a member of a new group. It may be saved only on an operator's explicit order. A
+// node that merely finds its disk empty starts with the zero HardState.
 func Bootstrap() HardState { return HardState{Voter: true} }
 
-// Run is the first entry of a stretch of entries with one term.
+// Run describes consecutive entries with the same term. It extends from First to the beginning of the next Run.
 type Run struct {
 	First Index
 	Term  Term
