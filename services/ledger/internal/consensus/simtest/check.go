@@ -9,7 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// fact is what one (index, term) stands for, wherever it is found.
+// fact is the content of the entry with one index and term: its predecessor's term and its payload. It must be the same
+// on every node.
 type fact struct {
 	before  raft.Term
 	payload uint64
@@ -21,37 +22,45 @@ type ballot struct {
 	term  raft.Term
 }
 
-// check holds what the outside world has seen, and compares.
+// check records what the nodes have shown to the outside, and verifies the invariants against that history.
 type check struct {
-	w         *world
-	leaders   map[raft.Term]raft.NodeID
-	votes     map[ballot]raft.NodeID
-	facts     map[raft.Mark]fact
-	committed []raft.Mark              // by index: as first published by anyone
-	reached   map[raft.Term]raft.Index // the last entry that a node of each term was the first to publish
-	records   []*raft.Record           // the committed ones
-	proposed  []*raft.Record
-	reads     map[uint64]raft.Index
-	nodes     []view
-	losses    []loss
-	settled   uint64    // the id of the group; 0: none is settled yet
-	kept      raft.Mark // the last entry of the log that this generation was founded on
+	w       *world
+	leaders map[raft.Term]raft.NodeID
+	votes   map[ballot]raft.NodeID
+	facts   map[raft.Mark]fact
+	// committed holds each committed entry at its index, as the first node published it.
+	committed []raft.Mark
+	// reached maps each term to the last index that a node in that term was the first to publish as committed.
+	reached map[raft.Term]raft.Index
+	// records lists the committed membership records.
+	records  []*raft.Record
+	proposed []*raft.Record
+	reads    map[uint64]raft.Index
+	nodes    []view
+	losses   []loss
+	// settled is the group's settled id, or 0 if no id is settled yet.
+	settled uint64
+	// kept is the last entry of the log on which this generation was founded.
+	kept raft.Mark
 }
 
-// loss is a disk as it was before a wipe or a loss of power. The node may give up what was on it, but not its vote
-// together with a committed entry.
+// loss records a disk as it was before a wipe or a loss of power. The node may lose those entries, but it must not
+// regain its vote before it has the committed ones again.
 type loss struct {
 	id   raft.NodeID
 	disk disk
-	owed raft.Mark // the last entry on it that was committed by then
+	// owed is the last entry on the disk that was committed at the time of the loss.
+	owed raft.Mark
 }
 
-// view is what one node has shown.
+// view records what one node has shown to the outside.
 type view struct {
-	term      raft.Term // highest it has promised anything in
+	// term is the highest term in which the node has sent a promise.
+	term      raft.Term
 	published raft.Index
-	seenTerm  raft.Term // in this incarnation
-	voter     bool
+	// seenTerm is the highest term that the node has reported since its last start.
+	seenTerm raft.Term
+	voter    bool
 }
 
 func (c *check) init(w *world) {
@@ -67,7 +76,7 @@ func (c *check) init(w *world) {
 	}
 }
 
-// top is the last entry anyone has published.
+// top returns the last entry that any node has published as committed.
 func (c *check) top() raft.Mark {
 	if len(c.committed) == 0 {
 		return raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}
@@ -99,7 +108,7 @@ func (c *check) crashed(n *node) {
 	}
 }
 
-// lost notes what a node has had before it loses entries.
+// lost records the state of a node's disk just before the node loses entries.
 func (c *check) lost(n *node) {
 	if !n.current() {
 		return
@@ -118,8 +127,8 @@ func (c *check) wiped(n *node) {
 	c.nodes[n.index] = view{published: raft.NoIndex}
 }
 
-// vote: a disk that has a member's vote again has the committed entries that the member has lost. It holds after
-// every write, as a crash may follow each.
+// vote checks that a node which has saved its right to vote again also has the committed entries that it had lost. This
+// must hold after every write, because a crash may follow any of them.
 func (c *check) vote(n *node) {
 	h := n.saved.hard
 	if !n.current() || !h.Voter {
@@ -133,7 +142,8 @@ func (c *check) vote(n *node) {
 	}
 }
 
-// truncation: committed entries are never removed.
+// truncation checks that no committed entry is removed, and that a reset continues after a committed entry with the
+// right membership record.
 func (c *check) truncation(n *node, to *consensus.Truncation) {
 	if !n.current() {
 		return
@@ -149,7 +159,8 @@ func (c *check) truncation(n *node, to *consensus.Truncation) {
 	}
 }
 
-// entry: log matching. What has one index and term is one entry with one predecessor, so by induction one log.
+// entry checks Raft's log matching property. Entries with the same index and term must have the same payload and the
+// same predecessor. By induction, the logs are then equal up to that entry.
 func (c *check) entry(n *node, before raft.Mark, e raft.Entry) {
 	if !n.current() {
 		return
@@ -168,7 +179,7 @@ func (c *check) entry(n *node, before raft.Mark, e raft.Entry) {
 	c.facts[at] = f
 }
 
-// promise notes what leaves a node for good.
+// promise records a promise that a node sends, and checks that the node votes only once in a term.
 func (c *check) promise(n *node, m raft.Message) {
 	if !n.current() {
 		return
@@ -193,7 +204,8 @@ func (c *check) promise(n *node, m raft.Message) {
 	v.term = max(v.term, m.Term)
 }
 
-// soft: one leader a term, who holds all that was committed; terms only grow.
+// soft checks that a node's term never decreases, that each term has only one leader, and that a new leader has all
+// committed entries.
 func (c *check) soft(n *node, s consensus.SoftState) {
 	if !n.current() {
 		return
@@ -221,7 +233,8 @@ func (c *check) soft(n *node, s consensus.SoftState) {
 			c.w.fail("%s leads term %d while %s could still found the generation", n.id, s.Term, o.id)
 		}
 	}
-	// Later leaders may have committed already, when this node took long to save what made it leader.
+	// Only the commits of earlier terms count. If this node was slow to save its state, leaders of later terms may have
+	// committed more in the meantime.
 	older := c.kept.Index
 	for term, i := range c.reached {
 		if term < s.Term {
@@ -234,7 +247,8 @@ func (c *check) soft(n *node, s consensus.SoftState) {
 	}
 }
 
-// publish: commit indexes only grow, name the same entries everywhere, and are durable on a quorum.
+// publish checks that a node's commit index never decreases, and that the committed entries are the same on all nodes
+// and are durable on a quorum.
 func (c *check) publish(n *node, r consensus.Ready) {
 	if !n.current() {
 		return
@@ -252,7 +266,7 @@ func (c *check) publish(n *node, r consensus.Ready) {
 		at := raft.Mark{Index: i, Term: n.disk.base.Term}
 		if e := n.disk.entry(i); e != nil {
 			at.Term = e.Term
-		} else if i < n.disk.base.Index { // left out by a reset
+		} else if i < n.disk.base.Index { // A reset has skipped this entry.
 			continue
 		}
 		if i == c.kept.Index && at != c.kept {
@@ -286,8 +300,8 @@ func (c *check) publish(n *node, r consensus.Ready) {
 	}
 }
 
-// durable: a majority of the voters has the entry, by a record that the leader may have counted with. A follower
-// that lacks that record may publish the entry first.
+// durable checks that a majority of the voters has saved the entry. Any membership record that the leader may have used
+// is accepted, because the node that publishes the entry first may be a follower that lacks the leader's record.
 func (c *check) durable(n *node, at raft.Mark) {
 	for _, r := range c.w.liveRecords() {
 		have := 0
@@ -303,7 +317,8 @@ func (c *check) durable(n *node, at raft.Mark) {
 	c.w.fail("%s publishes %v, which is durable on no majority", n.id, at)
 }
 
-// hasSaved says that a member has saved an entry as a voter. It may have lost its disk since.
+// hasSaved reports whether a member has saved an entry while it had its right to vote. The member may have lost its
+// disk since then.
 func (c *check) hasSaved(m raft.Member, at raft.Mark) bool {
 	has := func(d *disk) bool { return d.hard.Voter && d.hard.Key == m.Key && d.holds(at) }
 	if n := c.w.node(m.ID); n.current() && has(&n.saved) {
@@ -314,7 +329,8 @@ func (c *check) hasSaved(m raft.Member, at raft.Mark) bool {
 
 func (c *check) readBegins(_ *node, id uint64) { c.reads[id] = c.top().Index }
 
-// readEnds: linearizable reads. The index covers what anyone had published when the read began.
+// readEnds checks that a read is linearizable: its index must cover every entry that any node had published when the
+// read began.
 func (c *check) readEnds(n *node, s consensus.ReadState) {
 	begun, ok := c.reads[s.ID]
 	delete(c.reads, s.ID)

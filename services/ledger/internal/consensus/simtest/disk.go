@@ -5,16 +5,19 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// disk is what a node has written; a second one holds what a crash leaves.
+// disk is a node's simulated storage. Each node has two: one with all writes, and one with the durable writes only.
 type disk struct {
-	hard      raft.HardState
-	base      raft.Mark
-	log       []raft.Entry // never changed in place: a truncation copies
+	hard raft.HardState
+	base raft.Mark
+	// log shares its array with copies of the disk, so its entries are never changed in place.
+	log       []raft.Entry
 	committed raft.Index
 	floor     raft.Index
-	record    *raft.Record // in force at the base
-	learned   *raft.Record
-	group     int // number of the bootstrap that it descends from; no core sees it
+	// record is the membership record that applies at base.
+	record  *raft.Record
+	learned *raft.Record
+	// group is the number of the bootstrap that the data descends from. The core does not see it.
+	group int
 }
 
 func (d *disk) last() raft.Index { return d.base.Index + raft.Index(len(d.log)) }
@@ -34,7 +37,7 @@ func (d *disk) end() raft.Mark {
 	return raft.Mark{Index: e.Index, Term: e.Term}
 }
 
-// holds says that the disk has the entry, or has had it and purged it.
+// holds reports whether the disk has the entry m, or has purged its index.
 func (d *disk) holds(m raft.Mark) bool {
 	e := d.entry(m.Index)
 	return m.Index <= d.base.Index || e != nil && e.Term == m.Term
@@ -51,10 +54,10 @@ func (d *disk) start() consensus.Start {
 	return s
 }
 
-// Extent makes disk a push.Log.
+// Extent implements push.Log.
 func (d *disk) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64) {
 	if first <= d.base.Index {
-		return 0, 0 // purged, and the core does not know it yet
+		return 0, 0 // The entry is purged, and the core has not been told yet.
 	}
 	for i := first; i <= last && count < maxEntries; i++ {
 		size := int64(d.entry(i).Size)
@@ -77,7 +80,7 @@ func emptyDisk() disk {
 	return disk{base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, committed: raft.NoIndex}
 }
 
-// blank says that the disk holds nothing and has promised nothing.
+// blank reports whether the disk has no entries, no term and no right to vote.
 func (d *disk) blank() bool { return !d.hard.Voter && d.hard.Term == 0 && d.last() == raft.NoIndex }
 
 // keep drops the entries after last.
@@ -86,8 +89,8 @@ func (d *disk) keep(last raft.Index) {
 	d.log, d.committed = d.log[:n:n], min(d.committed, last)
 }
 
-// write makes the writes of a Ready in the driver's order. All but the entries are durable at once. It returns false
-// when the node has crashed between two of them.
+// write performs the writes of a Ready in the driver's order. Everything except the entries is durable at once. It
+// returns false if the node has crashed between two writes.
 func (n *node) write(r *consensus.Ready) bool {
 	d := &n.disk
 	if r.Learned != nil {
@@ -128,7 +131,8 @@ func (n *node) write(r *consensus.Ready) bool {
 	return true
 }
 
-// wrote ends a durable write, and returns whether the node still runs.
+// wrote completes a durable write, checks the invariants, and may crash the node. It reports whether the node is still
+// running.
 func (n *node) wrote() bool {
 	n.save(n.saved.last())
 	n.w.check.vote(n)
@@ -158,8 +162,8 @@ func (n *node) truncate(t *consensus.Truncation) {
 	n.flushed, n.flush.covers = min(n.flushed, t.Last), min(n.flush.covers, t.Last)
 }
 
-// crash ends the node as a loss of power does: of the entries that wait for their flush none, all or some are left.
-// With async flush it is the end of the process alone, which leaves all.
+// crash stops the node as a loss of power would. mode selects which unflushed entries survive: all for 1, a random
+// prefix for 3, and otherwise none. With async flush, crash only kills the process, so all entries survive.
 func (n *node) crash(mode int) {
 	if !n.up {
 		return
@@ -183,7 +187,8 @@ func (n *node) crash(mode int) {
 	n.w.check.crashed(n)
 }
 
-// losePower takes the page cache from a node with async flush. The next start sees that, and takes its vote.
+// losePower makes a node with async flush lose its page cache. As in the real log, the node then restarts without its
+// right to vote.
 func (n *node) losePower() {
 	n.crash(0)
 	n.w.stats.PowerLosses++
@@ -196,7 +201,7 @@ func (n *node) losePower() {
 	n.w.note("%s loses power: end %v", n.id, d.end())
 }
 
-// wipe loses the disk.
+// wipe crashes the node and replaces its disk with an empty one.
 func (n *node) wipe() {
 	n.crash(0)
 	n.w.stats.Wipes++
@@ -207,10 +212,10 @@ func (n *node) wipe() {
 	n.choosePeers()
 }
 
-// full says that the disk has no room for entries.
+// full reports whether the disk has no room for entries.
 func (n *node) full() bool { return n.w.now < n.fullUntil }
 
-// fill leaves no room for entries for some time.
+// fill makes the disk full for the given number of ticks.
 func (n *node) fill(lasts int64) {
 	if !n.full() {
 		n.w.stats.FullDisks++

@@ -1,29 +1,43 @@
-// Package simtest runs groups of consensus cores in one goroutine, under a seeded scheduler that loses, delays, repeats and
-// reorders messages, cuts paths one way, pauses nodes, crashes them after any write, wipes and fills their disks, lets
-// syncs fail or take long, bends clocks, purges logs and moves leadership. A quarter of the groups have async flush,
-// and lose page caches. Wiped nodes get wrong peers, and some groups begin with an old release. An Operator also sets
-// floors, recovers the group, changes its members, and bootstraps a new group beside nodes of the earlier one.
+// Package simtest tests package consensus in a deterministic simulation. It runs a group of cores in one goroutine, and
+// a seeded scheduler injects these faults:
+//
+//   - The network loses, delays, duplicates and reorders messages, and cuts links in one or both directions.
+//   - Nodes pause, or crash after any write. Their clocks run at different rates.
+//   - Disks are wiped or fill up, and syncs fail or take long.
+//   - Logs are purged, and leadership is transferred.
+//   - Wiped nodes are given wrong peers, and some groups begin with an old version of the ledger.
+//
+// A quarter of the groups use async flush, and their nodes lose page caches. Depending on Options.Operator, a simulated
+// operator also orders purges, recovers the group, changes its members, and bootstraps a new group while nodes of the
+// earlier group still run.
 //
 //	plan (from the seed) ──▶ world ──▶ node: inbox ─▶ core ─▶ Ready ─▶ write ─▶ send ─▶ publish ─▶ flush
 //	                           ▲                                                  │
 //	                           └──────────── network: late, twice, never ◀────────┘
 //	after every step: check
 //
-// A flush runs beside its node, which takes further inputs meanwhile. A loss of power, of one node or of all at once,
-// takes any part of the entries that are not flushed.
+// A node continues to handle inputs while its flush runs. A loss of power strikes one node or all nodes at once, and
+// destroys none, some or all of the unflushed entries.
 //
-// Checked after every step: one leader a term, one vote a term and node (over wipes too), entries of one (index, term) are
-// one and follow one another alike, a new leader holds all that was committed, what was published never changes and is
-// durable on a quorum, terms and commit indexes only grow, reads show all that was published before they began. At the
-// end all faults stop, and the group must agree and go on.
+// These invariants are checked after every step:
 //
-// No check is ever turned off. A node that loses its disk may give up its copies, but has every committed one again
-// before a write gives it its vote. A recovery may give up only what its folder lacks. A change of members has a
-// majority that takes entries.
+//   - Each term has at most one leader.
+//   - A node votes at most once in a term, even if its disk is wiped in between.
+//   - Entries with the same index and term are equal, and have the same predecessor.
+//   - A new leader has all committed entries.
+//   - A committed entry never changes, and is durable on a quorum.
+//   - Terms and commit indexes never decrease.
+//   - A read sees every entry that was published as committed before the read began.
 //
-// A run is a function of its Options: Run with the same ones gives the same result. Minimise drops what a failure does not
-// need from its plan; the Failure prints how to replay it.
+// At the end all faults stop, and the group must agree on its log and commit new entries.
 //
-// What this package does not do: it proves nothing about files, gRPC or goroutines; node and entrylog have tests of
-// their own.
+// No check is ever turned off. A node that loses its disk must have all its committed entries again before it saves its
+// right to vote. A recovery may lose only the entries that the surviving node lacks. A membership change must leave a
+// majority of voters that can store entries.
+//
+// Run always gives the same result for the same Options. Minimise removes from a plan the actions that a failure does
+// not need, and a Failure prints how to replay it.
+//
+// What this package does not do: it proves nothing about files, gRPC or goroutines. Packages node and entrylog have
+// their own tests.
 package simtest

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// Failure is a broken promise, with all that is needed to see it again.
+// Failure describes a violated invariant, and has everything that is needed to reproduce it.
 type Failure struct {
-	Reason   string
-	Lossless bool // the group stood still or raised an alarm, before anything was lost
+	Reason string
+	// Lossless is true if the group only stalled or raised an alarm, before any data was lost.
+	Lossless bool
 	Step     int
 	Time     int64
 	opts     Options
@@ -20,10 +21,10 @@ type Failure struct {
 // Options returns the options of the run that failed.
 func (f *Failure) Options() Options { return f.opts }
 
-// traceTail bounds what a Failure prints of its trace.
+// traceTail is the number of lines that a Failure prints from the end of its trace.
 const traceTail = 120
 
-// Replay is the flag that plays the run again.
+// Replay returns the test flags that repeat the run.
 func (f *Failure) Replay() string {
 	s := fmt.Sprintf("-sim.nodes=%d -sim.seed=%d", f.opts.Nodes, f.opts.Seed)
 	if f.opts.Operator != NoOperator {
@@ -54,8 +55,8 @@ func (f *Failure) String() string {
 	return b.String()
 }
 
-// Minimise drops actions from the plan of a failure as long as the run still fails, in at most budget runs, and returns
-// the last failure with its trace.
+// Minimise removes actions from the plan of a failure for as long as the run still fails. It tries at most budget runs,
+// and returns the smallest failure, with a trace.
 func Minimise(f *Failure, budget int) *Failure {
 	best := f
 	keep := f.opts.Keep

@@ -2,10 +2,12 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// flush is a sync that runs beside its node.
+// flush is a sync that runs while its node continues to handle inputs.
 type flush struct {
-	covers raft.Index // the last entry that was written before it began, and is still there
-	ended  bool       // The core has yet to learn of it.
+	// covers is the last entry that was written before the sync began and has not been truncated since.
+	covers raft.Index
+	// ended is true if the sync has ended and the core has not been told yet.
+	ended bool
 }
 
 // beginFlush makes the written entries durable, at once or later.
@@ -70,7 +72,7 @@ func (n *node) endSync(done func()) {
 	n.crash(n.w.rng.IntN(4))
 }
 
-// blackout slows all disks down, and then takes the power from all nodes at once.
+// blackout slows down all disks, so that entries stay unflushed, and then cuts the power of all nodes at once.
 func (w *world) blackout(a action) {
 	for _, n := range w.nodes {
 		n.slowUntil = w.now + a.time/4

@@ -17,13 +17,14 @@ func (w *world) hasOldRelease() bool {
 	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.old })
 }
 
-// forOldRelease takes from a message what releases 1 to 3 neither send nor read.
+// forOldRelease clears the fields of a message that versions before 0.4.0 neither send nor read.
 func forOldRelease(m *raft.Message) {
 	m.Group, m.PeersSum, m.Peers, m.Full = raft.Identity{}, 0, nil, false
 }
 
-// choosePeers configures an empty node: a founder with all founders, and any other with itself. Now and then the
-// operator names any nodes, unless an old release would count with them.
+// choosePeers sets the peer list of an empty node. An initial member gets all initial members, and any other node gets
+// only itself. After a wipe, the list is random in half of the cases, to imitate an operator's mistake. That is not
+// done while an old version runs, because it would trust the wrong list.
 func (n *node) choosePeers() {
 	w := n.w
 	if n.peers = w.founderIDs(); !slices.Contains(n.peers, n.id) {
@@ -39,8 +40,8 @@ func (n *node) choosePeers() {
 	}
 }
 
-// bootstrap makes the founders, which are empty and down, a new group. Without an id it is the bootstrap of each folder
-// by itself.
+// bootstrap forms a new group from the initial members, which must be empty and down. If withID is false, it imitates a
+// separate bootstrap of each node's folder, which assigns no group id.
 func (w *world) bootstrap(withID bool) {
 	h := raft.Bootstrap()
 	if withID {
@@ -57,8 +58,8 @@ func (w *world) bootstrap(withID bool) {
 	}
 }
 
-// beginAnew wipes the founders, with Successors also all other members, and bootstraps them again. The other nodes go
-// on with what they have.
+// beginAnew wipes the initial members and bootstraps them as a new group. With the operator Successors, it also wipes
+// all other members. The remaining nodes keep running with their data.
 func (w *world) beginAnew() {
 	w.stats.Bootstraps++
 	members := w.members()
@@ -69,14 +70,14 @@ func (w *world) beginAnew() {
 			w.after(1+w.rng.Int64N(electMin), n.start)
 		}
 	}
-	// Two groups without a settled id look alike.
+	// Two groups without settled ids cannot be told apart, so the new group needs an id if the old one may lack one.
 	unsettled := w.now-w.unsettledAt < notice || slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return !n.disk.blank() && !n.disk.hard.Group.Settled
 	})
 	w.bootstrap(unsettled || w.rng.IntN(2) == 0)
 }
 
-// identity: a group settles one id.
+// identity checks that all nodes of a group settle the same id.
 func (c *check) identity(n *node) {
 	if g := n.saved.hard.Group; n.current() && g.Settled && c.settled != g.ID {
 		if c.settled != 0 {
@@ -86,8 +87,9 @@ func (c *check) identity(n *node) {
 	}
 }
 
-// wipeMisled does what Status advises a node that was wiped, and then took a term from a late message of the time
-// before the id was settled. Its group refuses it, and it has no vote.
+// wipeMisled wipes the members that are stuck outside their group, as the node's status advises an operator to do. This
+// happens to a wiped node that receives a delayed message from before the group's id was settled. The node adopts that
+// message's term without the id, so the group refuses it and it never regains its vote.
 func (w *world) wipeMisled() {
 	for _, n := range w.members() {
 		h := n.saved.hard

@@ -8,10 +8,10 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// spares is how many nodes wait to be added.
+// spares is the number of extra nodes that can be added to the group.
 const spares = 2
 
-// recordAt returns the record that is in force at an entry of the disk; nil: the configured members.
+// recordAt returns the membership record that applies at index i, or nil if the initial members apply there.
 func (d *disk) recordAt(i raft.Index) *raft.Record {
 	for ; i > d.base.Index; i-- {
 		if r := d.entry(i).Record; r != nil && r.Generation == d.hard.Generation.ID {
@@ -21,7 +21,7 @@ func (d *disk) recordAt(i raft.Index) *raft.Record {
 	return d.record
 }
 
-// records returns the disk's records, as a start finds them.
+// records returns the membership records on the disk, in the form of consensus.Start.Records.
 func (d *disk) records() []*raft.Record {
 	var all []*raft.Record
 	if d.record != nil {
@@ -35,7 +35,7 @@ func (d *disk) records() []*raft.Record {
 	return all
 }
 
-// found makes the given nodes the configured members.
+// found makes the given nodes the initial members.
 func (w *world) found(nodes []*node) {
 	w.founders = &raft.Record{}
 	for _, n := range w.nodes {
@@ -45,7 +45,7 @@ func (w *world) found(nodes []*node) {
 	}
 }
 
-// configure gives a node its peers.
+// configure fills in the node's peers, their addresses, and an encoder for membership records.
 func (n *node) configure(c *consensus.Config) {
 	c.Peers, c.Addresses = n.peers, map[raft.NodeID]string{}
 	for _, id := range n.peers {
@@ -57,7 +57,7 @@ func (n *node) configure(c *consensus.Config) {
 	}
 }
 
-// committedRecord returns the last one that is committed up to an index.
+// committedRecord returns the last committed membership record at or before the index upTo.
 func (w *world) committedRecord(upTo raft.Index) *raft.Record {
 	for _, r := range slices.Backward(w.check.records) {
 		if r.At.Index <= upTo {
@@ -67,7 +67,7 @@ func (w *world) committedRecord(upTo raft.Index) *raft.Record {
 	return w.founders
 }
 
-// members returns the nodes of the last committed record.
+// members returns the nodes that the last committed membership record lists.
 func (w *world) members() []*node {
 	var all []*node
 	for _, m := range w.committedRecord(w.check.top().Index).Members {
@@ -76,11 +76,11 @@ func (w *world) members() []*node {
 	return all
 }
 
-// liveRecords returns the last committed record, and all that may still be committed.
+// liveRecords returns the last committed membership record, and all records that may still be committed.
 func (w *world) liveRecords() []*raft.Record {
 	top := w.check.top().Index
 	live := []*raft.Record{w.committedRecord(top)}
-	for _, r := range w.check.proposed { // also one that is on no disk may be on its way to one
+	for _, r := range w.check.proposed { // Even a record that is on no disk may still be in a delayed message.
 		if r.At.Index > top {
 			live = append(live, r)
 		}
@@ -88,13 +88,14 @@ func (w *world) liveRecords() []*raft.Record {
 	return live
 }
 
-// canSpare says whether the group could elect a leader without n, which may be nil, whichever record comes to count.
+// canSpare reports whether the group could elect a leader without n, under every membership record that may take
+// effect. n may be nil.
 func (w *world) canSpare(n *node) bool {
 	return !slices.ContainsFunc(w.liveRecords(), func(r *raft.Record) bool { return !w.hasMajority(r, n) })
 }
 
-// hasMajority says whether a majority of a record's voters may run and has what it promised, apart from n, and not all
-// of them wait for a founder.
+// hasMajority reports whether the voters of r could elect a leader without n. A majority must be allowed to run and
+// have its right to vote, and at least one of these nodes must not be waiting for the founder of a generation.
 func (w *world) hasMajority(r *raft.Record, n *node) bool {
 	intact, leads := 0, false
 	for _, m := range r.Members {
@@ -108,13 +109,13 @@ func (w *world) hasMajority(r *raft.Record, n *node) bool {
 	return leads && intact > r.Voters()/2
 }
 
-// votesAs says that the node has all that it has promised as this member.
+// votesAs reports whether the node has saved the right to vote under the key of member m.
 func (n *node) votesAs(m raft.Member) bool {
 	return n.current() && n.saved.hard.Voter && n.saved.hard.Key == m.Key
 }
 
-// changeMembers orders a change of n, or of another node, from all nodes that believe that they lead. Now and then it
-// wipes a node that was removed.
+// changeMembers sometimes asks each node that considers itself the leader for a change of a random member. It also
+// occasionally wipes n if n has been removed.
 func (w *world) changeMembers(n *node) {
 	if w.rng.IntN(12) == 0 && w.isFree(n) && n.disk.hard.Term > 0 {
 		n.wipe()
@@ -127,12 +128,12 @@ func (w *world) changeMembers(n *node) {
 	}
 }
 
-// isFree says that no record which may come to count names the node.
+// isFree reports whether n is absent from every membership record that applies or may still take effect.
 func (w *world) isFree(n *node) bool {
 	return !slices.ContainsFunc(w.liveRecords(), func(r *raft.Record) bool { _, ok := r.Member(n.id); return ok })
 }
 
-// change orders from a leader what is next for a node: to be added, promoted or removed.
+// change asks the leader l for the next suitable change of n: to add, promote, update or remove it.
 func (w *world) change(l, n *node) {
 	if !l.idle() || !l.current() {
 		return
@@ -154,7 +155,8 @@ func (w *world) change(l, n *node) {
 	w.order(l, n, ch)
 }
 
-// order carries a change out as the service does.
+// order carries out a membership change with the same steps as the real service. It reports whether the leader has
+// appended the new record.
 func (w *world) order(l, n *node, ch consensus.Change) bool {
 	if l.full() || w.unforeseeable(l, ch) {
 		return false
@@ -178,11 +180,12 @@ func (w *world) order(l, n *node, ch consensus.Change) bool {
 	return true
 }
 
-// notice is the time after which a leader must know what has happened to a disk, in spite of pauses and late answers.
+// notice is the time within which a leader must have noticed that a member's disk is full or lost, even with pauses and
+// delayed answers.
 const notice = 7 * electMax
 
-// unforeseeable says that a change would leave the group without a majority because of a loss that the leader need
-// not know of yet. The leader decides about all other changes.
+// unforeseeable reports whether a change would leave the group without a majority because of a loss of data that is too
+// recent for the leader to know. The simulation skips such changes, and leaves all others to the leader's judgement.
 func (w *world) unforeseeable(l *node, ch consensus.Change) bool {
 	next := &raft.Record{}
 	for _, m := range l.core.Status().Record.Members {
@@ -195,7 +198,8 @@ func (w *world) unforeseeable(l *node, ch consensus.Change) bool {
 	return !w.hasMajority(next, nil) && slices.ContainsFunc(next.Members, recent)
 }
 
-// change: a majority of the new voters can take the record, as far as their leader must know.
+// change checks that a majority of the new voters can store the membership record. A disk that became full too recently
+// for the leader to know is not held against the leader.
 func (c *check) change(l *node, r *raft.Record) {
 	able := 0
 	for _, m := range r.Members {
@@ -223,7 +227,7 @@ func (w *world) enlist(l, n *node, ch *consensus.Change) bool {
 	return ok
 }
 
-// record: a core counts by the newest record of its log.
+// record checks that a core uses the newest membership record in its log.
 func (c *check) record(n *node) {
 	got, want := n.core.Status().Record, n.disk.recordAt(n.disk.last())
 	if n.current() && got != want && (want != nil || got.At.Index != 0) {
@@ -231,7 +235,7 @@ func (c *check) record(n *node) {
 	}
 }
 
-// hurry orders a removal from a leader in the moment of its election, before it can have committed anything.
+// hurry asks a leader to remove a member immediately after its election, before it can have committed anything.
 func (w *world) hurry(l *node) {
 	for delay := range int64(8) {
 		w.after(2*delay, func() {

@@ -2,21 +2,26 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// packet is a message, and what only the simulation knows of it.
+// packet is a message together with information that the cores do not see.
 type packet struct {
 	raft.Message
-	group int // of the sender's disk
+	// group is the number of the bootstrap that the sender's data descends from.
+	group int
 }
 
-// network carries messages, badly.
+// network delivers messages unreliably.
 type network struct {
-	w     *world
-	cut   [][]bool // from, to
-	loss  int      // of 100
-	twice int      // of 100
-	late  int      // of 100
+	w *world
+	// cut[from][to] is true if the link in that direction is down.
+	cut [][]bool
+	// loss, twice and late are the percentages of messages that are lost, duplicated and delayed.
+	loss  int
+	twice int
+	late  int
 
-	ballots bool // many votes are held back until somebody has won, some voters crash
+	// ballots is true while elections are disturbed: many votes are held back until a leader is elected, and some nodes
+	// crash just after they have voted.
+	ballots bool
 	held    []*packet
 }
 
@@ -29,7 +34,7 @@ func (t *network) init(w *world) {
 	t.usual()
 }
 
-// usual is the weather between storms.
+// usual sets the low rates of faults that apply when no action has raised them.
 func (t *network) usual() { t.loss, t.twice, t.late, t.ballots = 1, 2, 3, false }
 
 func (t *network) heal() {

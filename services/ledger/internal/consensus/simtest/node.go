@@ -10,36 +10,45 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// maxInbox bounds what waits for a node; more is lost, as in the real transport.
+// maxInbox is the most messages that may wait for a node. Further ones are lost, as in the real transport.
 const maxInbox = 512
 
-// node drives one core in the order of its contract.
+// node is a simulated driver of one core. It follows the order of steps that package consensus requires.
 type node struct {
-	w           *world
-	id          raft.NodeID
-	index       int
-	core        *consensus.Core
-	up          bool
-	incarnation int // ends at a crash: events of an earlier one are void
+	w     *world
+	id    raft.NodeID
+	index int
+	core  *consensus.Core
+	up    bool
+	// incarnation changes at every crash and start, which cancels the events that were scheduled before.
+	incarnation int
 
+	// disk is what the node has written, and saved is the part of it that would survive a crash.
 	disk, saved disk
-	flushed     raft.Index // with async flush: what follows is only in the page cache
-	busy        bool       // the loop waits for the disk
-	flush       flush
-	paused      bool
-	banned      bool          // it is not started
-	old         bool          // it runs a release that knows no identity, and flushes within its loop
-	peers       []raft.NodeID // of its configuration
-	inbox       []*packet
-	tickDue     bool
+	// flushed is the last entry that is really synced under async flush. Later entries are only in the page cache.
+	flushed raft.Index
+	// busy is true while the node waits for its disk, and handles no input.
+	busy   bool
+	flush  flush
+	paused bool
+	// banned is true while the node must stay down.
+	banned bool
+	// old is true if the node imitates an old version, which knows no group identity and blocks while it flushes.
+	old bool
+	// peers is the node's Config.Peers.
+	peers   []raft.NodeID
+	inbox   []*packet
+	tickDue bool
 
 	clockBase, clockAt int64
 	rate               float64
 
 	slowUntil int64
 	diskFails bool
-	tears     bool  // it crashes after one of its next durable writes
-	lostAt    int64 // when it last lost its disk or its page cache
+	// tears is true if the node is to crash after one of its next durable writes.
+	tears bool
+	// lostAt is when the node last lost its disk or its page cache.
+	lostAt int64
 
 	fullSince, fullUntil int64
 
@@ -88,7 +97,7 @@ func (n *node) config() consensus.Config {
 	return c
 }
 
-// start boots a node from what its disk kept.
+// start starts the node from the durable state of its disk.
 func (n *node) start() {
 	if n.up || n.banned || n.w.failed != "" {
 		return
@@ -130,7 +139,8 @@ func (n *node) receive(m *packet) {
 
 func (n *node) idle() bool { return n.up && !n.paused && !n.busy && n.w.failed == "" }
 
-// pump takes all inputs in and does what comes out, until nothing does or the disk must be waited for.
+// pump passes all inputs to the core and carries out the resulting work. It returns when no work is left, or when the
+// node has to wait for its disk.
 func (n *node) pump() {
 	for n.idle() {
 		if n.flush.ended {
@@ -139,7 +149,8 @@ func (n *node) pump() {
 		}
 		inbox := n.inbox
 		n.inbox = nil
-		if n.tickDue { // later than the real driver, which looks in every round
+		if n.tickDue {
+			// The core learns of purges only at a tick, which is later than with the real driver.
 			n.learnPurge()
 		}
 		for _, m := range inbox {
@@ -158,7 +169,8 @@ func (n *node) pump() {
 	}
 }
 
-// step hands a message to the core, unless it would need room that the disk does not have.
+// step hands a message to the core. While the disk is full, it drops entries and TakeLeadership, as the real driver
+// does.
 func (n *node) step(p *packet) {
 	m := p.Message
 	if n.w.opts.Trace {
@@ -181,7 +193,7 @@ func (n *node) step(p *packet) {
 	}
 }
 
-// do writes a Ready, which may take time, and then finishes it.
+// do writes a Ready and sends its Messages. It finishes the Ready at once or after a simulated sync.
 func (n *node) do(r consensus.Ready) {
 	n.busy = true
 	if !n.write(&r) {
@@ -200,7 +212,8 @@ func (n *node) do(r consensus.Ready) {
 	n.afterDisk(func() { n.finish(r) })
 }
 
-// send fills in the entries as the real driver does: from the log, now.
+// send puts a message on the network. Like the real transport, it reads the entries of an Append from the log at this
+// moment.
 func (n *node) send(m raft.Message) {
 	if m.Type == raft.Append {
 		m.Entries = make([]raft.Entry, 0, m.Count)
@@ -225,7 +238,7 @@ func (n *node) send(m raft.Message) {
 	n.w.net.send(n, &packet{m, n.disk.group})
 }
 
-// finish ends a Ready: promises leave, the commit index is published, and the flush begins.
+// finish completes a Ready: it sends the promises, publishes the commit index, and begins the flush.
 func (n *node) finish(r consensus.Ready) {
 	for _, m := range r.Promises {
 		n.w.check.promise(n, m)
@@ -281,7 +294,7 @@ func (n *node) read() {
 	n.pump()
 }
 
-// purge drops a committed prefix.
+// purge removes some committed entries from the beginning of the log.
 func (n *node) purge() {
 	if !n.idle() {
 		return

@@ -6,26 +6,27 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Operator says what is ordered in a run. Each does all that the ones before it do.
+// Operator selects the administrative actions of a run. Each value includes the actions of the values before it.
 type Operator int
 
-// Operators.
+// These are the operators.
 const (
 	NoOperator Operator = iota
-	// Purges sets floors, and all nodes purge beside their cores. Before all faults end, the group must make progress
-	// while a minority stays down.
+	// Purges raises purge floors, and lets all nodes purge without telling their cores at once. It also checks, before
+	// the faults end, that the group makes progress while a minority stays down.
 	Purges
-	// Recoveries founds new generations on any node's log, while the old members go on for a while.
+	// Recoveries founds new generations on the log of a random node, while the old members keep running for a while.
 	Recoveries
-	// Changes adds, promotes and removes members, with two spare nodes. It recovers less often.
+	// Changes adds, promotes and removes members, using two spare nodes. It founds new generations less often.
 	Changes
 	// Successors wipes all members and bootstraps a new group of the same name. Removed nodes keep their disks.
 	Successors
-	// Bootstraps wipes only the founders before it does so. The members that were added go on.
+	// Bootstraps wipes only the initial members before it bootstraps the new group. The members that were added later
+	// keep running.
 	Bootstraps
 )
 
-// operate does what is due at one node, now and again.
+// operate performs the operator's actions on a random node, and then schedules itself again.
 func (w *world) operate() {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	if w.opts.Operator >= Recoveries {
@@ -41,7 +42,7 @@ func (w *world) operate() {
 		switch dice := w.rng.IntN(24); {
 		case dice == 0 && !w.calm:
 			n.raiseFloor()
-		case dice == 1 && !w.calm: // by size: whatever followers lack
+		case dice == 1 && !w.calm: // Purge as a limit on the log's size would, even if followers lack the entries.
 			n.purgeTo(n.core.Purgeable().Limit - raft.Index(w.rng.IntN(16)))
 		default:
 			p := n.core.Purgeable()
@@ -51,7 +52,7 @@ func (w *world) operate() {
 	w.after(1+w.rng.Int64N(24), w.operate)
 }
 
-// raiseFloor is the operator's call, which any member takes.
+// raiseFloor simulates an operator's order to purge, which any member accepts.
 func (n *node) raiseFloor() {
 	floor := n.core.Purgeable().Limit + 1 - raft.Index(n.w.rng.IntN(8))
 	n.w.stats.Floors++
@@ -88,7 +89,7 @@ func (n *node) learnPurge() {
 	}
 }
 
-// purgedToFloor says that every member has carried out the highest floor that any has saved.
+// purgedToFloor reports whether every member has purged up to the highest floor that any member has saved.
 func (w *world) purgedToFloor() bool {
 	floor := raft.Index(0)
 	for _, n := range w.members() {
@@ -97,8 +98,8 @@ func (w *world) purgedToFloor() bool {
 	return !slices.ContainsFunc(w.members(), func(n *node) bool { return n.saved.base.Index < floor-1 })
 }
 
-// withoutMinority ends all faults but keeps down as many nodes as the group can spare, the leader first. The others
-// must elect a leader and commit.
+// withoutMinority ends all faults, but keeps as many nodes down as the group can spare, beginning with the leader. The
+// remaining nodes must elect a leader and commit entries.
 func (w *world) withoutMinority() {
 	first := w.target(onLeader).index
 	for i := range w.nodes {

@@ -47,7 +47,7 @@ var kindNames = [...]string{
 	"crash between two writes", "wipe, and crash in the rejoin of", "take power from", "fill the disk of",
 }
 
-// onLeader as an action's node means whoever leads then.
+// onLeader in place of an action's node selects the node that leads when the action is performed.
 const onLeader = -1
 
 type action struct {
@@ -66,7 +66,8 @@ func (a action) String() string {
 	return fmt.Sprintf("at %d %s %s (mode %d, for %d)", a.at, kindNames[a.kind], who, a.mode, a.time)
 }
 
-// profiles weigh the kinds, so that seeds differ in character.
+// profiles holds alternative weights for the kinds of actions. Each run uses one profile, so that different seeds
+// stress different parts of the protocol. The columns are in the order of the kinds.
 var profiles = [][numKinds]int{
 	{3, 2, 2, 2, 4, 2, 4, 1, 1, 1, 1, 2, 2, 1, 2, 2, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}, // a bit of everything
 	{4, 3, 3, 4, 3, 0, 1, 0, 0, 0, 0, 1, 2, 1, 1, 0, 4, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0}, // links
@@ -97,7 +98,7 @@ func newPlan(rng *rand.Rand, nodes int) []action {
 	return plan
 }
 
-// perform does one action of the plan. What it began by time ends by itself.
+// perform carries out one action of the plan. If the fault has a duration, it also schedules the fault's end.
 func (w *world) perform(i int, a action) {
 	if w.calm {
 		return
@@ -144,7 +145,8 @@ func (w *world) perform(i int, a action) {
 	}
 }
 
-// transferTo moves leadership, in half of the cases with the old leader deaf for its successor.
+// transferTo transfers leadership to n. In half of the modes, the old leader then stops receiving messages, so it does
+// not learn of its successor.
 func (w *world) transferTo(n *node, a action) {
 	l := w.leader()
 	if l == nil || !l.idle() || l.core.Transfer(l.ticks(), n.id) != raft.OK {
@@ -173,7 +175,7 @@ func (w *world) weatherEnds() {
 	}
 }
 
-// harm does what concerns one node alone.
+// harm carries out the actions that crash, pause or otherwise disturb nodes rather than the network.
 func (w *world) harm(n *node, a action) {
 	switch a.kind {
 	case pause:
@@ -223,7 +225,8 @@ func (w *world) harm(n *node, a action) {
 	}
 }
 
-// mayWipe spares a group that could not elect a leader without the node: it would stand still for ever, as it must.
+// mayWipe reports whether the group could elect a leader without n. If it could not, wiping n would correctly stop the
+// group for ever, and the run could not finish.
 func (w *world) mayWipe(n *node) bool { return w.canSpare(n) }
 
 func (w *world) target(i int) *node {
@@ -236,7 +239,7 @@ func (w *world) target(i int) *node {
 	return w.nodes[0]
 }
 
-// split cuts a minority, beginning with first, off from the others.
+// split cuts a minority of consecutive nodes, beginning with first, off from the other nodes.
 func (w *world) split(first int) {
 	size := len(w.nodes) / 2
 	in := func(i int) bool { return (i-first+len(w.nodes))%len(w.nodes) < size }

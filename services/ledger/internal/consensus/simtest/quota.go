@@ -2,10 +2,10 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// quotaPerTick is the rate of the push quota, in bytes.
+// quotaPerTick is the rate of the push quota, in bytes for each tick.
 const quotaPerTick = 100
 
-// quota is a push.Quota that saves nothing up.
+// quota is a push.Quota without bursts: unused allowance does not accumulate.
 type quota struct{ paidAt raft.Ticks }
 
 func (q *quota) Allowance(now raft.Ticks) int64 {

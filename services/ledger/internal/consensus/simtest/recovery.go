@@ -2,13 +2,14 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// current says that the node is of the newest group and generation. Nothing is promised about the others, but they
-// must do that one no harm.
+// current reports whether the node belongs to the newest group and generation. The invariants are not checked on other
+// nodes, but those nodes must not harm the newest group.
 func (n *node) current() bool {
 	return n.disk.group == n.w.group && n.disk.hard.Generation == n.w.generation
 }
 
-// recoverOrWipe seldom founds a generation on the node, and sooner or later wipes one that was left out.
+// recoverOrWipe occasionally founds a new generation on n. If n was left behind in an older group or generation, it
+// wipes n sooner or later.
 func (w *world) recoverOrWipe(n *node) {
 	rarity := 150
 	if w.opts.Operator >= Changes {
@@ -27,7 +28,8 @@ func (w *world) recoverOrWipe(n *node) {
 	}
 }
 
-// recover is `ledger recover`. It may give up only what the survivor lacks: the group is held to all of its log.
+// recover simulates the command `ledger recover` on the survivor n. The checks start afresh, and require that the new
+// generation keeps the survivor's whole log.
 func (w *world) recover(n *node) {
 	n.crash(w.rng.IntN(4))
 	d := &n.saved
@@ -51,7 +53,7 @@ func (w *world) recover(n *node) {
 		before = raft.Mark{Index: e.Index, Term: e.Term}
 	}
 	w.after(w.rng.Int64N(electMax), n.start)
-	for range w.rng.IntN(4) { // it is killed while the others join
+	for range w.rng.IntN(4) { // Crash the founder a few times while the other members join.
 		w.after(w.rng.Int64N(4*electMax), func() {
 			if !w.calm {
 				n.crash(w.rng.IntN(4))
@@ -61,8 +63,8 @@ func (w *world) recover(n *node) {
 	}
 }
 
-// refound gives the new generation the survivor and the first others as members. Only the survivor's configuration
-// says so.
+// refound chooses the initial members of a new generation: the survivor and the first other nodes. Only the survivor's
+// configuration is changed to list them.
 func (w *world) refound(survivor *node) {
 	if w.opts.Operator < Changes {
 		return

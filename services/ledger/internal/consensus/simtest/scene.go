@@ -7,9 +7,10 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Scenes are schedules that chance alone would hardly find; what they act on is still up to the seed.
+// This file has scripted sequences of faults that random actions would hardly ever produce. The seed still decides
+// which nodes they affect, and when.
 
-// when looks every few ticks until cond holds, for at most limit ticks, and then does do.
+// when polls cond every few ticks, and calls do once it is true. It gives up after limit ticks.
 func (w *world) when(limit int64, cond func() bool, do func()) {
 	switch {
 	case w.calm || limit <= 0:
@@ -20,7 +21,7 @@ func (w *world) when(limit int64, cond func() bool, do func()) {
 	}
 }
 
-// hunt crashes whoever leads, shortly after it began, until the given moment.
+// hunt crashes each leader soon after its election, until the given time.
 func (w *world) hunt(until int64) {
 	if w.calm || w.now > until {
 		return
@@ -32,8 +33,9 @@ func (w *world) hunt(until int64) {
 	w.after(1+w.rng.Int64N(24), func() { w.hunt(until) })
 }
 
-// ambush takes the leader from one follower; then it either takes it from all as soon as that one asks for votes, or restarts
-// the others at some moment. Meanwhile it writes to whoever leads and reads from the old one.
+// ambush attacks the leader's lease. It first cuts the leader off from the follower n. Then it isolates the leader
+// completely: either as soon as n asks for votes, or at a random time, at which it also restarts the other followers.
+// Meanwhile it writes to the new leader and reads from the old one.
 func (w *world) ambush(n *node, a action) {
 	l := w.leader()
 	if l == nil || l == n {
@@ -41,8 +43,9 @@ func (w *world) ambush(n *node, a action) {
 	}
 	w.net.heal()
 	w.net.usual()
-	w.quiet = w.now + 3*electMax // who has missed entries would not be elected
-	if w.uneven {                // a node with the longer timeouts has the longer lease, and is hardly ever elected
+	w.quiet = w.now + 3*electMax // Pause the writes, because a node that has missed entries would not be elected.
+	if w.uneven {
+		// Make node 1 the leader. Its longer timeouts give it the longer lease, but it hardly ever wins an election.
 		w.transferTo(w.nodes[1], action{})
 	}
 	w.after(24, func() { w.ambushFrom(cmp.Or(w.leader(), l), n, a) })
@@ -88,8 +91,8 @@ func (w *world) probe(old *node, until int64) {
 	w.after(3, func() { w.probe(old, until) })
 }
 
-// amnesia isolates the leader until another is elected, then wipes one of those who elected it and leaves it alone with the old
-// leader.
+// amnesia isolates the leader until another node is elected. It then wipes a third node, which may have voted in that
+// election, isolates the new leader, and connects the wiped node to the old leader.
 func (w *world) amnesia(a action) {
 	old := w.leader()
 	if old == nil {
@@ -110,7 +113,8 @@ func (w *world) amnesia(a action) {
 	})
 }
 
-// rivals crashes the leader and lets two others, who cannot reach each other, ask the rest for votes while answers are lost.
+// rivals crashes the leader, and cuts the link between two other nodes, so that both run for election. Meanwhile the
+// votes are delayed.
 func (w *world) rivals(a action) {
 	l := w.leader()
 	if l == nil {
@@ -131,8 +135,8 @@ func (w *world) rivals(a action) {
 	})
 }
 
-// figure8 plays that figure of the Raft paper: one leader's entries reach no node, a second one's neither; the first comes back,
-// and as soon as it has committed anything the second does.
+// figure8 plays figure 8 of the Raft paper. Two successive leaders each append entries that reach no other node, and
+// crash. The first leader returns. As soon as it has committed anything, it crashes again and the second one returns.
 func (w *world) figure8() {
 	one := w.leader()
 	if one == nil {
@@ -169,8 +173,8 @@ func (w *world) figure8() {
 	w.after(8*electMax, one.start)
 }
 
-// falseMajority wipes a follower, and gives it peers that name only the leader and one more. When it has its vote it
-// becomes the leader, and is left alone with one of these.
+// falseMajority wipes a follower, and restarts it with a wrong peer list that names only itself, the leader and one
+// other node. When the follower has regained its vote, it is made the leader and is cut off with a minority.
 func (w *world) falseMajority() {
 	l := w.leader()
 	if l == nil || w.calm || w.hasOldRelease() {

@@ -9,17 +9,19 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Options name a run.
+// Options determine a run completely.
 type Options struct {
-	Seed  uint64
-	Nodes int   // 3 or 5
-	Keep  []int // numbers of the plan's actions to do; nil: all
+	Seed uint64
+	// Nodes is the number of initial members, 3 or 5.
+	Nodes int
+	// Keep lists the indexes of the plan's actions that are performed. If it is nil, all are performed.
+	Keep  []int
 	Trace bool
-	// Operator says what is ordered besides the plan's faults.
+	// Operator selects the administrative actions that are performed in addition to the plan's faults.
 	Operator Operator
 }
 
-// size is the number of nodes, spares included.
+// size returns the number of nodes, including the spare nodes that may be added to the group.
 func (o Options) size() int {
 	if o.Operator >= Changes {
 		return o.Nodes + spares
@@ -27,19 +29,22 @@ func (o Options) size() int {
 	return o.Nodes
 }
 
-// Stats says what a run exercised.
+// Stats counts the events of a run, to show which cases it has exercised.
 type Stats struct {
 	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
 
 	Tears, PowerLosses, FullDisks, Upgrades, Learned int
 
-	Overlaps      int // flushes during which further entries were written
-	LostUnflushed int // entries that a loss of power took before their flush
+	// Overlaps counts the flushes during which further entries were written.
+	Overlaps int
+	// LostUnflushed counts the entries that a loss of power destroyed before they were flushed.
+	LostUnflushed int
 
-	Purges, Floors, Minorities, Recoveries, Changes, Bootstraps int // with an Operator
+	// These events occur only in runs with an Operator.
+	Purges, Floors, Minorities, Recoveries, Changes, Bootstraps int
 }
 
-// Add sums up.
+// Add adds the counts of o to s.
 func (s *Stats) Add(o Stats) {
 	for _, p := range [][2]*int{
 		{&s.Steps, &o.Steps},
@@ -73,7 +78,7 @@ func (s *Stats) Add(o Stats) {
 	}
 }
 
-// Times of a run, in ticks of a perfect clock.
+// These are the durations of a run, in ticks of the simulation's exact clock.
 const (
 	faultyTime = 4000
 	healTime   = 4000
@@ -90,7 +95,7 @@ type event struct {
 
 func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
-// agenda is a heap of events. container/heap would allocate twice for each.
+// agenda is a heap of events, ordered by time. It avoids container/heap, which would allocate twice for each event.
 type agenda []event
 
 func (a *agenda) push(e event) {
@@ -118,35 +123,47 @@ func (a *agenda) pop() event {
 	return first
 }
 
+// world is the state of one run: the nodes, the network, the scheduled events and the checks.
 type world struct {
-	opts     Options
-	rng      *rand.Rand
-	now      int64
-	seq      int
-	agenda   agenda
-	nodes    []*node
-	net      network
-	check    check
-	stats    Stats
-	trace    []string
-	failed   string
-	lossless bool  // see Failure
-	calm     bool  // faults are over
-	quiet    int64 // until then no client writes
-	nextID   uint64
-	async    bool // entries are acknowledged from the page cache
-	prefer   bool // priorities are set
-	uneven   bool // every other node waits longer before it stands for election, and promises so
+	opts   Options
+	rng    *rand.Rand
+	now    int64
+	seq    int
+	agenda agenda
+	nodes  []*node
+	net    network
+	check  check
+	stats  Stats
+	trace  []string
+	failed string
+	// lossless becomes Failure.Lossless.
+	lossless bool
+	// calm is true once all faults have ended.
+	calm bool
+	// quiet is the time before which clients only read.
+	quiet  int64
+	nextID uint64
+	// async is true if entries are acknowledged as soon as they are in the page cache.
+	async bool
+	// prefer is true if the nodes have priorities as leaders.
+	prefer bool
+	// uneven is true if every second node has longer election timeouts.
+	uneven bool
 
-	group       int             // counts the bootstraps
-	unsettledAt int64           // when a node with promises last sent a message without a settled id
-	generation  raft.Generation // the newest
-	founders    *raft.Record    // the members of its configuration
-	healedAt    int64
-	ordered     raft.Index // highest floor that a node has accepted from the operator
+	// group counts the bootstraps, and thereby identifies the newest group.
+	group int
+	// unsettledAt is when a node that is not blank last sent a message without a settled group id.
+	unsettledAt int64
+	// generation is the newest generation.
+	generation raft.Generation
+	// founders lists the initial members of the newest generation.
+	founders *raft.Record
+	healedAt int64
+	// ordered is the highest purge floor that a node has accepted from the operator.
+	ordered raft.Index
 }
 
-// Run plays one seed. The result is nil when nothing was found.
+// Run simulates one seed. The Failure is nil if all checks have passed.
 func Run(o Options) (*Failure, Stats) {
 	w := &world{opts: o, rng: rand.New(rand.NewPCG(o.Seed, uint64(o.Nodes)))}
 	plan := newPlan(w.rng, o.size())
@@ -191,11 +208,13 @@ func Run(o Options) (*Failure, Stats) {
 	}, w.stats
 }
 
-// begin starts the first group. It gets its id from the bootstrap, from its leader, or after an upgrade.
+// begin starts the first group. At random, the group gets its id from the bootstrap, from its first leader, or only
+// after its nodes have been upgraded from an old version.
 func (w *world) begin() {
 	const withID, withoutID, oldRelease = 0, 1, 2
 	how := w.rng.IntN(oldRelease + 1)
-	if how == oldRelease && w.opts.Operator >= Changes { // a core that is alone would settle an id
+	if how == oldRelease && w.opts.Operator >= Changes {
+		// An old version is only imitated in messages, so the core of a group's sole member would still settle an id.
 		how = withoutID
 	}
 	for i := range w.opts.size() {
@@ -244,7 +263,7 @@ func (w *world) note(format string, args ...any) {
 	}
 }
 
-// client writes and reads now and then, anywhere.
+// client sends a write or a read to the leader or to a random node, and then schedules itself again.
 func (w *world) client() {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	if l := w.leader(); l != nil && w.rng.IntN(2) == 0 {
@@ -286,7 +305,8 @@ func (w *world) heal() {
 	}
 }
 
-// agreed says that all nodes vote, have an id, hold the same and have committed it, some of it in the calm.
+// agreed reports whether the group has healed. All members must be able to vote, follow the same leader, have a settled
+// group id, and be close to the leader's commit index. The leader must have committed an entry of its own term.
 func (w *world) agreed() bool {
 	l := w.leader()
 	if !w.calm || l == nil || w.now < w.healedAt+healTime/8 {
