@@ -212,7 +212,7 @@ func (n *opening) clearIndex(dir string) (int64, error) {
 func (n *opening) resume() error {
 	if c := n.known.Truncation; c != nil {
 		if err := apply(n.data, n.idx, *c); err != nil {
-			return fmt.Errorf("finish truncation behind %d: %w", c.Index, err)
+			return fmt.Errorf("finish the truncation after index %d: %w", c.Index, err)
 		}
 		k := settled(n.known)
 		if err := meta.WriteLog(n.fsys, n.root, k); err != nil {
@@ -221,7 +221,7 @@ func (n *opening) resume() error {
 		n.known = k
 	}
 	if err := errors.Join(n.unlinkBefore(n.known.Base), n.closeUnlinked()); err != nil {
-		return fmt.Errorf("finish purge up to %d: %w", n.known.Base.Index, err)
+		return fmt.Errorf("finish the purge up to index %d: %w", n.known.Base.Index, err)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (l *Log) Truncate(c consensus.Truncation) error {
 		return err
 	}
 	if err := l.truncate(truncate); err != nil {
-		return l.fail(fmt.Errorf("truncate log behind %d: %w", c.Last, err))
+		return l.fail(fmt.Errorf("truncate the log after index %d: %w", c.Last, err))
 	}
 	return nil
 }

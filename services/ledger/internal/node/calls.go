@@ -25,25 +25,32 @@ const (
 	callEnlist
 )
 
-// call is what a client wants; the loop answers it by one send to done.
+// call is a client's request to the loop. The loop fills in the results, and then sends exactly once to done.
 type call struct {
 	kind    callKind
 	entries []raft.Entry
-	term    raft.Term // propose: only in this leadership; NoTerm: in any
-	target  raft.NodeID
-	index   raft.Index
-	change  consensus.Change
-	hard    raft.HardState // bootstrap, enlist: the group, and then all that was saved
+	// term restricts a proposal to the leadership of that term. NoTerm allows any leadership.
+	term raft.Term
+	// target is the member that a transfer hands over to.
+	target raft.NodeID
+	// index is the result of a read.
+	index  raft.Index
+	change consensus.Change
+	// hard passes the group's identity to a bootstrap or an enlistment, and returns the hard state that was saved.
+	hard raft.HardState
 
-	callers []*spans.Caller   // the sampled callers of a proposal
-	span    trace.SpanContext // of the caller of a transfer
+	// callers lists the callers of a proposal whose traces are sampled.
+	callers []*spans.Caller
+	// span is the span of the caller of a transfer.
+	span trace.SpanContext
 
+	// The following fields are results. The capacity of done is 1, so the loop never blocks on it.
 	record  *raft.Record
 	first   raft.Mark
 	mark    *watermark.Mark
 	status  consensus.Status
 	noSpace error
-	done    chan error // capacity 1
+	done    chan error
 }
 
 func (n *Node) newCall(kind callKind) *call {
@@ -55,13 +62,14 @@ func (n *Node) newCall(kind callKind) *call {
 	return c
 }
 
-// free gives c back; only who has received its answer may.
+// free returns c to the pool. The loop must no longer hold c, so c must have been answered or never queued.
 func (n *Node) free(c *call) {
 	*c = call{done: c.done}
 	n.calls.Put(c)
 }
 
-// do hands c to the loop and waits for its answer. After ctx's error c belongs to the loop.
+// do hands c to the loop and waits for the answer. If it returns ctx's error, the loop still owns c, and the caller
+// must not use or free it.
 func (n *Node) do(ctx context.Context, c *call) error {
 	if err := n.in.call(c); err != nil {
 		return err
@@ -74,29 +82,31 @@ func (n *Node) do(ctx context.Context, c *call) error {
 	}
 }
 
-// Proposal is a batch of entries that a leader has taken.
+// Proposal is a batch of entries that the leader has accepted, and that may not be committed yet.
 type Proposal struct {
-	First raft.Mark // of its first entry
-	Last  raft.Index
-	mark  *watermark.Mark
+	// First is the index and term of the first entry.
+	First raft.Mark
+	// Last is the index of the last entry.
+	Last raft.Index
+	mark *watermark.Mark
 }
 
-// Wait blocks until the entries are committed. ErrNotLeader, ErrStopped and ctx's error mean that this is not known: they
-// may be committed yet, or be gone.
+// Wait blocks until the entries are committed. If it returns ErrNotLeader, ErrStopped or ctx's error, the outcome is
+// unknown: the entries may still be committed, or may be lost.
 func (p *Proposal) Wait(ctx context.Context) error { return p.mark.Wait(ctx, int64(p.Last)) }
 
-// Committed reports whether Wait would return without waiting.
+// Committed reports whether the entries are already known to be committed. It does not block.
 func (p *Proposal) Committed() bool { return p.mark.Load() >= int64(p.Last) }
 
-// Propose gives entries, whose payloads are complete and belong to the node from now on, to the leader's log, all or none.
-// Index and term are filled in. After ctx's error it is not known whether they were taken; every other error means that
-// they were not.
+// Propose appends entries to the leader's log, either all or none, and fills in their indexes and terms. The node takes
+// ownership of the payloads, which must include their headers. If Propose returns ctx's error, the entries may or may
+// not have been appended. After any other error they were not appended.
 func (n *Node) Propose(ctx context.Context, entries []raft.Entry) (Proposal, error) {
 	return n.ProposeIn(ctx, raft.NoTerm, entries)
 }
 
-// ProposeIn is Propose in the leadership of one term: ErrNotLeader when this node leads in another one by now.
-// The traces of the callers, which are given in the order of their entries, show the replication.
+// ProposeIn is like Propose, but returns ErrNotLeader unless this node leads in the given term. The replication of the
+// entries appears in the traces of callers, which must be in the order of their entries.
 func (n *Node) ProposeIn(
 	ctx context.Context, term raft.Term, entries []raft.Entry, callers ...*spans.Caller,
 ) (Proposal, error) {
@@ -110,7 +120,7 @@ func (n *Node) ProposeIn(
 	return p, nil
 }
 
-// ended frees a call that was answered by an error.
+// ended returns err, the error of do. It frees the call, unless ctx has ended and the loop may still own it.
 func (n *Node) ended(ctx context.Context, c *call, err error) error {
 	if ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
 		n.free(c)
@@ -118,9 +128,9 @@ func (n *Node) ended(ctx context.Context, c *call, err error) error {
 	return err
 }
 
-// Read returns an index: a reader that looks at the entries up to it sees everything that was acknowledged by anybody
-// before the call. They are committed here when it returns. Leaders and followers may be asked. ErrReadLost after
-// readTimeout, whatever it waits for: a leader, the node itself, or entries that do not come or find no room.
+// Read performs the first half of a linearizable read, on a leader or on a follower. It returns an index that is
+// committed on this node. The entries up to that index include every entry that any node had acknowledged before the
+// call. Read returns ErrReadLost if it has not finished within readTimeout, whatever the cause.
 func (n *Node) Read(ctx context.Context) (raft.Index, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrReadLost)
 	defer cancel()
@@ -144,16 +154,17 @@ func (n *Node) readIndex(ctx context.Context) (raft.Index, error) {
 	return index, nil
 }
 
-// Transfer hands leadership to another member and returns when this node does not lead any more. ErrTransferFailed: it
-// leads on.
+// Transfer hands leadership to another member, and returns once this node no longer leads. If it returns
+// ErrTransferFailed, this node is still the leader.
 func (n *Node) Transfer(ctx context.Context, to raft.NodeID) error {
 	c := n.newCall(callTransfer)
 	c.target, c.span = to, trace.SpanContextFromContext(ctx)
 	return n.finish(ctx, c)
 }
 
-// Bootstrap makes an empty node a voter of a new group with the given id, or 0, durably. One that has an id from an
-// earlier call keeps it. The result is the node's id.
+// Bootstrap durably makes an empty node a voter of a new group. id is the group's id, or 0 if the first leader is to
+// draw one. A node that has an id from an earlier call keeps that id. Bootstrap returns the group id that the node has
+// now.
 func (n *Node) Bootstrap(ctx context.Context, id uint64) (uint64, error) {
 	c := n.newCall(callBootstrap)
 	c.hard.Group.ID = id
@@ -172,20 +183,26 @@ func (n *Node) finish(ctx context.Context, c *call) error {
 	return nil
 }
 
-// Status is the group as this node sees it.
+// Status is a snapshot of the node, and of the group as this node sees it.
 type Status struct {
 	consensus.Status
-	Async    bool   // entries are acknowledged from the page cache
-	Dropped  uint64 // messages that found the inbox full
-	NoRoom   uint64 // pushes and proposals that found the disk full
-	DiskFull error  // the node is silent until there is space; nil when it is not
-	NoSpace  error  // entries are refused until there is space, all else goes on; nil when they are not
-	// HandedOver counts leaderships that were given away for want of space.
+	// Async is true if entries are acknowledged as soon as they are in the page cache.
+	Async bool
+	// Dropped counts the messages that were dropped because the inbox was full.
+	Dropped uint64
+	// NoRoom counts the Appends and proposals that were refused because the disk was full.
+	NoRoom uint64
+	// DiskFull is not nil while the node answers no peer, because a write that it cannot refuse is waiting for space.
+	DiskFull error
+	// NoSpace is not nil while the node refuses entries for lack of space, but otherwise works normally.
+	NoSpace error
+	// HandedOver counts the leaderships that were handed over because the disk was full.
 	HandedOver uint64
 }
 
-// Status asks the loop, which shows only saved votes and written entries.
-// On a node that waits for space it is what was known when that began.
+// Status returns the node's status at the end of a round, so it shows only votes that are saved and entries that are
+// written. While the loop is blocked by a full disk, Status returns only the soft state, the commit index and the
+// node's counters.
 func (n *Node) Status(ctx context.Context) (Status, error) {
 	s := Status{Async: n.o.Async, Dropped: n.in.drops(), NoRoom: n.noRoom.Load(), HandedOver: n.HandedOver()}
 	fills := *n.fills.Load()

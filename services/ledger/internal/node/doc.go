@@ -1,5 +1,5 @@
-// Package node runs one member of a ledger's group. It connects a consensus.Core with peers, clients and the log, and drives it
-// in the order that package consensus asks for.
+// Package node runs one member of a ledger's group. It is the driver of a consensus.Core: it connects the core with
+// peers, clients and the log, in the order that package consensus requires.
 //
 //	Deliver (peers) ─▶ inbox: control │ pushes │ calls ◀─ Propose, Read, Transfer, Bootstrap, Status
 //	                     │ all of it, then the clock
@@ -9,25 +9,32 @@
 //	                                   └─ Flushed ◀─ flusher: Sync ◀───────────────────┼──────────┘
 //	           Committed ~> everybody      Epoch ~> who proposed in this leadership ◀──┘
 //
-// One goroutine, Run's, owns the core. Inputs that arrive during a round form the next one, with one write for all of
-// them. With flush: sync entries are durable before this node acknowledges them or counts itself for the quorum. The
-// flusher syncs beside the loop, and the entries that arrive meanwhile share the next flush (group commit). So an
-// append waits for the running flush and for its own. When a flush hangs, the loop waits for it, and the group treats
-// the node as down. With Async the page caches of a majority are enough, and a sync follows every FlushInterval.
-// While flushes take less than quickFlush, the loop makes them itself.
+// The goroutine of Run owns the core, and is called the loop. It works in rounds. The inputs that arrive during one
+// round form the next round, whose entries share one write.
 //
-// The inbox is bounded. Control messages (votes, heartbeats, answers) have a lane of their own, so that bulk cannot silence
-// the node. A message that finds its lane full is dropped and counted: Raft repeats it. A call is refused with ErrBusy.
+// With the setting "flush: sync", entries are durable before this node acknowledges them or counts itself for the
+// quorum. A second goroutine, the flusher, syncs the log while the loop continues. The entries that arrive meanwhile
+// share the next flush (group commit), so an append waits for the running flush and then for its own. While flushes
+// take less than quickFlush, the loop performs them itself. If a flush hangs, the loop waits for it, and the group
+// treats the node as down.
 //
-// On a full disk the node refuses proposals with the log's error and drops pushes until there is space. A leader then hands over
-// to a member that has space: it tries one after the other, with growing pauses, and members with a full disk refuse. If a write
-// that cannot be refused meets the full disk, the node stops answering and retries every RetryFull. Any other failed write or
-// sync ends Run, without a retry and without an acknowledgement.
+// With Options.Async, an entry is committed once it is in the page caches of a majority. The log is then synced at
+// every FlushInterval.
 //
-// Purges run beside the node, as far as Purgeable allows, so that they delay no heartbeat and can free a node that
-// waits for space. The core learns of them at the beginning of the next round.
+// The inbox is bounded. Appends have one queue, and all other messages have another, so that bulk traffic cannot crowd
+// out votes and heartbeats. A message that finds its queue full is dropped and counted; Raft will repeat it. A client's
+// call that finds its queue full is refused with ErrBusy.
 //
-// In DLedger this is DLedgerServer, with futures and a thread for each of its parts.
+// While its disk is full, the node refuses proposals with the log's error, and drops Appends. A leader then tries to
+// hand over to each of the other members in turn, with growing pauses. A member whose disk is also full declines. Some
+// writes cannot be refused, such as the hard state. If one of them finds the disk full, the node stops answering and
+// retries at every RetryFull. Any other failed write or sync ends Run, without a retry and without an acknowledgement.
 //
-// What this package does not do: it knows neither gRPC nor files. Transport and Log are package peer's and entrylog's.
+// Purges run outside the loop, as far as Purgeable allows. So they delay no heartbeat, and can free space while the
+// loop is waiting for it. The core learns of a purge at the beginning of the next round.
+//
+// This package corresponds to DLedger's DLedgerServer, which uses futures and a thread for each of its parts.
+//
+// What this package does not do: it knows neither gRPC nor files. Package peer implements Transport, and package
+// entrylog implements Log.
 package node

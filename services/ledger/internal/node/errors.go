@@ -7,42 +7,51 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// retrySoon is when something that is passing is worth another try.
+// retrySoon is the pause that clients are advised to make before they retry after a transient error.
 const retrySoon = 50 * time.Millisecond
 
-// Errors of this package. Errors of the log come through.
+// These are the errors of this package. Errors of the log are returned unchanged.
 var (
-	// ErrNotLeader: only the leader can do this; `leader`, if it is known, names it. Nothing was done. From a Proposal's Wait
-	// it means that leadership ended before the entries were known to be committed: they may be yet.
+	// ErrNotLeader means that the request needs the leader, and was not carried out. The metadata key "leader" names
+	// the leader if it is known. When Proposal.Wait returns this error, the outcome is unknown instead: the leadership
+	// has ended, and the entries may still be committed.
 	ErrNotLeader = errdefs.New(errdefs.FailedPrecondition, "NOT_LEADER", "this node does not lead the group")
-	// ErrNoLeader: the group has no leader that this node knows of.
+	// ErrNoLeader means that this node knows no leader of its group.
 	ErrNoLeader = errdefs.New(errdefs.Unavailable, "NO_LEADER", "no leader is known").WithRetry(retrySoon)
-	// ErrBusy: a queue is full. Nothing was done.
+	// ErrBusy means that the request was not carried out, because too many requests are waiting.
 	ErrBusy = errdefs.New(errdefs.ResourceExhausted, "NODE_BUSY", "too many requests wait for this node").WithRetry(retrySoon)
-	// ErrPendingFull: too many entries are not committed yet; DLedger's LEADER_PENDING_FULL. Nothing was done.
+	// ErrPendingFull means that a proposal was refused, because too many entries are not committed yet. It is DLedger's
+	// LEADER_PENDING_FULL.
 	ErrPendingFull = errdefs.New(errdefs.ResourceExhausted, "LEADER_PENDING_FULL", "too many entries are not committed yet").WithRetry(retrySoon)
-	// ErrTransferring: leadership is being handed over; DLedger's LEADER_TRANSFERRING. Nothing was done.
+	// ErrTransferring means that the request was refused, because a leadership transfer is in progress. It is DLedger's
+	// LEADER_TRANSFERRING.
 	ErrTransferring = errdefs.New(errdefs.Unavailable, "LEADER_TRANSFERRING", "leadership is being handed over").WithRetry(retrySoon)
-	// ErrTransferFailed: the target did not take over in time; this node leads on. DLedger's TAKE_LEADERSHIP_FAILED.
+	// ErrTransferFailed means that the target of a transfer did not take over in time, so this node remains the leader.
+	// It is DLedger's TAKE_LEADERSHIP_FAILED.
 	ErrTransferFailed = errdefs.New(errdefs.Aborted, "TAKE_LEADERSHIP_FAILED", "the target did not take over in time")
-	// ErrRefused: the core refused the call, `why` says for which reason. Nothing was done.
+	// ErrRefused means that the core has refused the request for a reason that has no error of its own. The metadata
+	// key "why" gives the reason.
 	ErrRefused = errdefs.New(errdefs.FailedPrecondition, "REFUSED", "the request cannot be carried out")
-	// ErrContradiction: entries that are committed here are others on the leader: nothing that must be true for the group is answered.
+	// ErrContradiction means that this node has committed entries that differ from the leader's entries. The node then
+	// refuses linearizable reads.
 	ErrContradiction = errdefs.New(errdefs.Unavailable, "COMMITTED_CONFLICT", "the node's committed entries contradict the leader's").
 				WithRemedy("see `tandemctl ledger status`")
-	// ErrBootstrapRace: a term or entries reached the node before the bootstrap did. Nothing was done.
+	// ErrBootstrapRace means that the bootstrap was refused, because the node had already received a term or entries
+	// from a group.
 	ErrBootstrapRace = errdefs.New(errdefs.Aborted, "BOOTSTRAP_RACE", "the node joined a group during the bootstrap").
-				WithRemedy("none is needed: it catches up with that group")
-	// ErrFounding: this node has founded a new generation, and no majority has its log yet. Nothing was done.
+				WithRemedy("no action is needed: the node catches up with that group")
+	// ErrFounding means that the request was refused, because this node has founded a new generation and no majority
+	// has its log yet.
 	ErrFounding = errdefs.New(errdefs.Unavailable, "GROUP_INCOMPLETE", "the recovered group waits for its members").
-			WithRetry(retrySoon).WithRemedy("start all other members on empty folders, and keep their old ones")
-	// ErrReadLost: the answer to a read did not come in time.
+			WithRetry(retrySoon).
+			WithRemedy("move the data folders of all other members aside, and start those members with empty folders")
+	// ErrReadLost means that a read was not confirmed in time.
 	ErrReadLost = errdefs.New(errdefs.Unavailable, "READ_LOST", "no leader confirmed the read in time").WithRetry(retrySoon)
-	// ErrStopped: the node has ended; its cause, if there is one, is what ended it.
+	// ErrStopped means that the node has stopped. If a failure has stopped it, ErrStopped wraps that failure.
 	ErrStopped = errdefs.New(errdefs.Unavailable, "NODE_STOPPED", "the node has stopped")
 )
 
-// refusal is the error for a reason other than OK.
+// refusal converts the core's reason for a refusal into an error. r must not be OK.
 func refusal(r raft.Reason, leader raft.NodeID) error {
 	switch r {
 	case raft.NotLeader:
@@ -60,9 +69,9 @@ func refusal(r raft.Reason, leader raft.NodeID) error {
 	case raft.Transferring:
 		return ErrTransferring
 	case raft.BadProposal:
-		return errdefs.Invalid("entries", "none, or one whose size is out of bounds")
+		return errdefs.Invalid("entries", "the batch is empty, or an entry has an invalid size")
 	case raft.UnknownPeer:
-		return errdefs.Invalid("target", "no member of the group, or this node")
+		return errdefs.Invalid("target", "must be a member of the group other than this node")
 	default:
 		return ErrRefused.With("why", r)
 	}

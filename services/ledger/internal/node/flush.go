@@ -6,20 +6,23 @@ import (
 	"time"
 )
 
-// quickFlush is the time below which a flush runs within the loop. Two hand-overs between goroutines would cost more
-// than the loop could do meanwhile.
+// quickFlush is the duration below which the loop performs flushes itself. For such short flushes, switching to the
+// flusher and back would cost more time than the loop could use meanwhile.
 const quickFlush = 500 * time.Microsecond
 
-// flusher syncs the log beside the loop, one flush at a time.
+// flusher syncs the log in a goroutine of its own, one flush at a time.
 type flusher struct {
-	begin chan struct{} // capacity 1; closed when the loop has ended
-	ended chan error    // capacity 1
+	// begin starts a flush. Its capacity is 1, and it is closed when the loop has ended.
+	begin chan struct{}
+	// ended delivers the result of a flush. Its capacity is 1.
+	ended chan error
 
-	// Only the loop uses these fields.
+	// running is true while the flusher is syncing, and began is when it started. Only the loop uses these fields.
 	running bool
 	began   time.Time
 
-	took time.Duration // of the last flush; the loop reads it only while none is running
+	// took is the duration of the last flush. The loop reads it only while no flush is running.
+	took time.Duration
 }
 
 func (f *flusher) run(log Entries) {
@@ -39,10 +42,10 @@ func (f *flusher) sync(log Entries) error {
 func (n *Node) beginFlush() error {
 	n.spans.BeginFlush()
 	switch {
-	case n.o.Async: // The page cache is enough, and upkeep syncs it.
+	case n.o.Async: // Entries count as flushed in the page cache, and upkeep syncs them later.
 		n.spans.SkipFlush()
 		n.core.Flushed()
-	case len(n.Soft().Record.Members) == 1: // No follower could use the time.
+	case len(n.Soft().Record.Members) == 1: // Without followers, no replication can overlap with the flush.
 		return n.endFlush(n.log.Sync())
 	case n.flusher.took > 0 && n.flusher.took < quickFlush:
 		return n.endFlush(n.flusher.sync(n.log))
@@ -53,7 +56,7 @@ func (n *Node) beginFlush() error {
 	return nil
 }
 
-// endFlush takes the result of a flush.
+// endFlush tells the core that a flush has succeeded, or returns the flush's error.
 func (n *Node) endFlush(err error) error {
 	n.flusher.running = false
 	n.spans.EndFlush(err)
@@ -64,7 +67,8 @@ func (n *Node) endFlush(err error) error {
 	return nil
 }
 
-// afterFlush takes the flusher's result, and sends and publishes what has waited for it before more is written.
+// afterFlush handles the flusher's result. It sends the acknowledgements and publishes the commits that were waiting
+// for the flush, before the next round writes more entries.
 func (n *Node) afterFlush(ctx context.Context, result error) error {
 	if err := n.endFlush(result); err != nil {
 		return err
@@ -72,8 +76,8 @@ func (n *Node) afterFlush(ctx context.Context, result error) error {
 	return n.work(ctx)
 }
 
-// flushHangs reports whether a flush has taken so long that the node must be silent until it ends. A leader that went
-// on with its heartbeats would commit nothing, and keep the others from electing a leader that can.
+// flushHangs reports whether the running flush has taken so long that the node must fall silent until it ends. A leader
+// with a hanging disk commits nothing, and its heartbeats would keep the others from electing a working leader.
 func (n *Node) flushHangs() bool {
 	return n.flusher.running && time.Since(n.flusher.began) > time.Duration(n.o.Core.ElectionMin)*time.Millisecond/2
 }

@@ -7,14 +7,16 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// batch is what came in since the last round.
+// batch holds the inputs of one round.
 type batch struct {
+	// control holds all messages except Appends.
 	control []raft.Message
-	pushes  []raft.Message
-	calls   []*call
+	// pushes holds the Appends.
+	pushes []raft.Message
+	calls  []*call
 }
 
-// inbox gathers what others want of the node until it takes all of it at once.
+// inbox collects messages and calls from other goroutines until the loop takes all of them at once.
 type inbox struct {
 	wake syncx.Wakeup
 
@@ -25,12 +27,13 @@ type inbox struct {
 	mu        sync.Mutex
 	next      batch
 	pushBytes int64
-	holding   bool // pushes wait for the end of a flush, and wake nobody
-	dropped   uint64
-	closed    error
+	// holding is true while a flush is running. Appends then stay in the inbox, and do not wake the loop.
+	holding bool
+	dropped uint64
+	closed  error
 }
 
-// deliver takes a message, or drops it when there are too many of its kind: Raft repeats what matters.
+// deliver queues a message. If its queue is full, it drops the message and returns false; Raft will repeat it.
 func (b *inbox) deliver(m *raft.Message) bool {
 	b.mu.Lock()
 	ok := b.put(m)
@@ -62,7 +65,7 @@ func (b *inbox) put(m *raft.Message) bool {
 	return true
 }
 
-// call takes a call; the error says why not.
+// call queues a call. It returns an error if the queue is full or the node has stopped.
 func (b *inbox) call(c *call) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,8 +80,10 @@ func (b *inbox) call(c *call) error {
 	return nil
 }
 
-// take swaps what has gathered with an empty batch. During a flush the pushes stay: their entries need the next flush
-// anyway, and one write after a flush marks all earlier entries as durable (see package entrylog).
+// take moves the queued inputs into used, and reuses the slices of used for the next batch.
+//
+// During a flush, Appends stay in the inbox. Their entries would have to wait for the next flush anyway. Writing them
+// after the flush also lets that write record on disk that all earlier entries are durable (see package entrylog).
 func (b *inbox) take(used *batch, flushing bool) {
 	clear(used.control)
 	clear(used.pushes)
@@ -95,7 +100,7 @@ func (b *inbox) take(used *batch, flushing bool) {
 	}
 }
 
-// close refuses what comes and returns the calls that will not be served.
+// close makes the inbox refuse further inputs, and returns the calls that are still queued.
 func (b *inbox) close(err error) []*call {
 	b.mu.Lock()
 	defer b.mu.Unlock()

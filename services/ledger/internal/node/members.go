@@ -9,50 +9,52 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// recordRoom is more than any record takes, bytes.
+// recordRoom is the disk space, in bytes, that is reserved for a membership record. No record is that large.
 const recordRoom = 16 << 10
 
-// Errors of changes of members. Except for ErrChangeUnknown, nothing was changed.
+// These errors belong to membership changes. Except after ErrChangeUnknown, the members are unchanged.
 var (
-	// ErrChangeUnknown says that the record is in the leader's log, and is not known to be committed.
+	// ErrChangeUnknown means that the new membership record may be in the leader's log, but is not known to be
+	// committed.
 	ErrChangeUnknown = errdefs.New(errdefs.Unknown, "CHANGE_UNKNOWN", "it is not known whether the members have changed").
 				WithRemedy("see `tandemctl ledger member list`")
-	// ErrNotEmpty says that the node cannot be added to a group.
+	// ErrNotEmpty means that the node cannot be added to a group, because it has already been a member of one.
 	ErrNotEmpty = errdefs.New(errdefs.FailedPrecondition, "NOT_EMPTY", "the node has taken part in a group already").
-			WithRemedy("keep its folder, and start it with an empty one and no bootstrap")
+			WithRemedy("move the node's data folder aside, and start the node with an empty folder and without a bootstrap")
 )
 
-// changeErrors are the core's refusals in the words of the API.
+// changeErrors maps the core's refusals of a membership change to the errors of the API.
 var changeErrors = map[error]*errdefs.Error{
 	consensus.ErrUnsettled: errdefs.New(errdefs.Unavailable, "CHANGE_PENDING",
 		"another change of members or of the leader is under way").WithRetry(retrySoon),
 	consensus.ErrOutdated: errdefs.New(errdefs.Aborted, "MEMBERS_CHANGED",
 		"the members have changed since they were listed").
-		WithRemedy("is somebody else changing them? See `tandemctl ledger member list`"),
-	consensus.ErrIDInUse: errdefs.New(errdefs.AlreadyExists, "ID_IN_USE", "a member has this id").
+		WithRemedy("somebody else may be changing the members: check `tandemctl ledger member list`, and try again"),
+	consensus.ErrIDInUse: errdefs.New(errdefs.AlreadyExists, "ID_IN_USE", "a member already has this id").
 		WithField("id").WithRemedy("give the new node another selfId, or remove that member first"),
 	consensus.ErrAddressInUse: errdefs.New(errdefs.AlreadyExists, "ADDRESS_IN_USE", "another member has this address").
 		WithField("address").WithRemedy("remove that member first"),
 	consensus.ErrNoMember: errdefs.New(errdefs.NotFound, "NO_SUCH_MEMBER", "no member has this id").WithField("id"),
 	consensus.ErrIsVoter:  errdefs.New(errdefs.FailedPrecondition, "ALREADY_VOTER", "the member is a voter already"),
 	consensus.ErrBehind: errdefs.New(errdefs.FailedPrecondition, "MEMBER_BEHIND", "the member has not caught up").
-		WithRemedy("`tandemctl ledger member list` shows how far it is"),
+		WithRemedy("wait until the member has caught up; `tandemctl ledger member list` shows its progress"),
 	consensus.ErrTooMany: errdefs.New(errdefs.FailedPrecondition, "TOO_MANY_MEMBERS",
-		"a group has 15 members at most, and their list must fit into a file of entries"),
+		"a group can have at most 15 members, and their list must fit into one data file of the log"),
 	consensus.ErrNoMajority: errdefs.New(errdefs.FailedPrecondition, "NO_MAJORITY",
-		"the voters that take entries would be no majority after the change").
-		WithRemedy("first mend or remove the members that are silent, full or behind: `tandemctl ledger member list`"),
+		"after the change, no majority of the voters could store entries").
+		WithRemedy("first repair or remove the members that are down, full or behind; see `tandemctl ledger member list`"),
 }
 
-// CheckChange returns the error that ChangeMembers would return now. consensus.ErrIsLeader: nothing is against the
-// removal of this node, except that it leads.
+// CheckChange returns the error that ChangeMembers would return now. It returns consensus.ErrIsLeader if the change
+// removes this node, and the only obstacle is that the node is the leader.
 func (n *Node) CheckChange(ctx context.Context, ch consensus.Change) error {
 	c := n.newCall(callCheckChange)
 	c.change = ch
 	return n.finish(ctx, c)
 }
 
-// ChangeMembers makes a change on the leader, and returns the new record when it is committed.
+// ChangeMembers changes the members of the group, and returns the new membership record once it is committed. It must
+// be called on the leader.
 func (n *Node) ChangeMembers(ctx context.Context, ch consensus.Change) (*raft.Record, error) {
 	c := n.newCall(callChange)
 	c.change = ch
@@ -70,7 +72,8 @@ func (n *Node) ChangeMembers(ctx context.Context, ch consensus.Change) (*raft.Re
 	return record, nil
 }
 
-// Enlist makes an empty node ready to be added to a group, durably, and returns its key.
+// Enlist prepares an empty node for being added to a group, and returns the node's key. The key is durable when Enlist
+// returns.
 func (n *Node) Enlist(ctx context.Context, group raft.Identity, g raft.Generation) (raft.Key, error) {
 	c := n.newCall(callEnlist)
 	c.hard.Group, c.hard.Generation = group, g
@@ -81,7 +84,7 @@ func (n *Node) Enlist(ctx context.Context, group raft.Identity, g raft.Generatio
 	return c.hard.Key, nil
 }
 
-// change serves CheckChange and ChangeMembers.
+// change serves CheckChange and ChangeMembers within the loop.
 func (n *Node) change(now raft.Ticks, c *call) error {
 	err := n.core.CheckChange(now, c.change)
 	if err == nil && c.kind == callChange {
@@ -103,7 +106,7 @@ func (n *Node) change(now raft.Ticks, c *call) error {
 	return err
 }
 
-// enlist prepares the node for being added.
+// enlist serves Enlist within the loop.
 func (n *Node) enlist(now raft.Ticks, c *call) error {
 	var ok bool
 	if c.hard, ok = n.core.Enlisted(c.hard.Group, c.hard.Generation); !ok {

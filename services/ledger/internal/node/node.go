@@ -19,74 +19,87 @@ import (
 )
 
 const (
-	checkpointInterval = 3 * time.Second // how often the log notes how far it is
-	readTimeout        = 5 * time.Second // ends reads whose confirmation, or what they must see, does not come
+	// checkpointInterval is how often the log saves a checkpoint.
+	checkpointInterval = 3 * time.Second
+	// readTimeout limits how long a read waits for the leader's confirmation and for the entries that it must see.
+	readTimeout = 5 * time.Second
 )
 
-// Promises is where a node keeps what it must not forget. Each is durable on return. An error of class ResourceExhausted
-// means a full disk and that nothing was done; any other ends the node.
+// Promises stores the state that a node must not forget: its hard state, the initial members that it has learned, and
+// truncations. Each change is durable when the method returns. An error of class ResourceExhausted means that the disk
+// is full and that nothing was changed. Any other error stops the node.
 type Promises interface {
 	SaveHard(h raft.HardState) error
 	SaveLearned(r *raft.Record) error
 	Truncate(c consensus.Truncation) error
 }
 
-// Entries is where a node keeps its entries. What was appended is seen by readers on return and durable after Sync, which
-// may run beside everything. Errors as with Promises. Append completes the payloads in place.
+// Entries stores a node's log entries. Its errors have the same meaning as the errors of Promises.
 type Entries interface {
-	// First is the first entry held. A purge, which runs beside the node, moves it.
+	// First returns the index of the first entry in the log. A concurrent purge may advance it.
 	First() raft.Index
+	// Append writes entries to the end of the log, and fills in their payloads' headers in place. Readers see the
+	// entries when it returns, but they are durable only after Sync.
 	Append(entries []raft.Entry) error
+	// Sync makes all appended entries durable. It may run concurrently with every other method.
 	Sync() error
-	// Reserve says whether entries of bytes together would find space now.
+	// Reserve returns an error unless there is room for the given number of entries with the given total size.
 	Reserve(entries int, bytes int64) error
-	// RunAhead prepares, beside all else and until ctx ends, the room that later appends will need.
+	// RunAhead creates the files that later appends will need. It runs concurrently with the other methods until ctx
+	// ends.
 	RunAhead(ctx context.Context)
-	// Checkpoint notes, beside all else, how far the log is complete and committed. A full disk does no harm.
+	// Checkpoint durably records how far the log is complete and committed. It may run concurrently with the other
+	// methods. If the disk is full, the previous checkpoint remains valid.
 	Checkpoint(committed raft.Index) error
-	// NoteCommitted notes the commit index for the start after the end of the process alone.
+	// NoteCommitted records the commit index without a sync. The record survives a crash of the process, but not
+	// necessarily a crash of the machine.
 	NoteCommitted(i raft.Index)
 }
 
-// Log is both, and what the core asks. Package entrylog has it.
+// Log stores the hard state and the entries, and measures batches for pushes. Package entrylog implements it.
 type Log interface {
 	Promises
 	Entries
 	push.Log
 }
 
-// Transport takes messages to the other members. It never blocks: what it cannot keep it drops. The slice is the
-// node's again on return. An Append names its entries, Index+1 to Index+Count, which the transport reads from the log; it
-// drops the message when the log was truncated since.
+// Transport delivers messages to the other members.
 type Transport interface {
+	// Send must not block; it drops the messages that it cannot queue. It must not use the slice after it has returned.
+	//
+	// An Append does not contain its entries. The transport reads the entries Index+1 to Index+Count from the log, and
+	// drops the message if the log has been truncated in the meantime.
 	Send(messages []raft.Message)
 }
 
-// Options of a Node; zero values get the defaults that are named.
+// Options configure a Node. A field with the zero value gets the default that its comment names.
 type Options struct {
 	// Core configures consensus; its times are in milliseconds.
 	Core consensus.Config
-	// Now is a clock that never goes back and goes on while the machine sleeps, in milliseconds (CLOCK_BOOTTIME). nil: the
-	// process's, which on Linux stands still while the machine sleeps.
+	// Now returns the time in milliseconds. The clock must never go back, and must keep running while the machine
+	// sleeps (CLOCK_BOOTTIME). The default is Go's monotonic clock, which on Linux stops during sleep.
 	Now func() raft.Ticks
-	// Members is called with each record that becomes the newest, before anything is sent by it. It must not block,
-	// and may be nil.
+	// Members is called whenever the newest membership record changes, before any message is sent to the new members.
+	// It must not block. It may be nil.
 	Members func(*raft.Record)
-	// Async acknowledges what is in the page cache, and syncs every FlushInterval (10 ms).
-	Async         bool
+	// Async makes the node acknowledge entries as soon as they are in the page cache.
+	Async bool
+	// FlushInterval is how often the log is synced with Async. The default is 10 ms.
 	FlushInterval time.Duration
-	// TickInterval is how often time passes for the core (a quarter of Core.Heartbeat).
+	// TickInterval is how often an idle loop calls the core's Tick. The default is a quarter of Core.Heartbeat.
 	TickInterval time.Duration
-	// RetryFull is how long the node waits for space on a full disk before it tries again, and the first pause between two
-	// tries to hand leadership over for want of it (1 s).
+	// RetryFull is how long the node waits before it retries a write that found the disk full. It is also the first
+	// pause between a leader's attempts to hand over because of a full disk. The default is 1 s.
 	RetryFull time.Duration
-	// MaxMessages bounds each lane of messages (4096), MaxPushBytes what the pushes carry together (16 MiB), MaxCalls the
-	// calls (16 Ki) that wait for the next round.
-	MaxMessages  int
+	// MaxMessages is the capacity of each of the inbox's two message queues. The default is 4096.
+	MaxMessages int
+	// MaxPushBytes limits the total size of the entries in the queued Appends. The default is 16 MiB.
 	MaxPushBytes int64
-	MaxCalls     int
-	Log          *slog.Logger
-	// Tracer makes the spans of appends, elections and returning followers. If it is nil, there are none.
+	// MaxCalls is the most calls that may wait for the next round. The default is 16,384.
+	MaxCalls int
+	Log      *slog.Logger
+	// Tracer creates spans for appends, for elections and for followers that return after an outage. If it is nil, the
+	// node is not traced.
 	Tracer trace.Tracer
 }
 
@@ -106,7 +119,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Node is one member. Deliver, the calls and the accessors may be used by anybody at any time; Run once.
+// Node is one member of a ledger's group. Run must be called only once. All other methods are safe for concurrent use.
 type Node struct {
 	o     Options
 	core  *consensus.Core
@@ -115,37 +128,50 @@ type Node struct {
 	in    inbox
 	spans *spans.Observer
 
-	calls       sync.Pool // of *call
-	committed   *watermark.Mark
-	soft        atomic.Pointer[consensus.SoftState]
-	full        atomic.Pointer[error]         // why the node waits for space; nil while it does not
-	fills       atomic.Pointer[chan struct{}] // closed when the node next begins to wait for space
-	noRoom      atomic.Uint64
-	transferred atomic.Uint64 // leaderships, for want of room
-	broken      chan error    // capacity 1: what ended upkeep
-	flusher     flusher
-	purges      purges
+	// calls is a pool of *call.
+	calls     sync.Pool
+	committed *watermark.Mark
+	soft      atomic.Pointer[consensus.SoftState]
+	// full holds the error of the write that the loop is retrying because the disk is full. It is nil while the loop is
+	// not blocked in this way.
+	full atomic.Pointer[error]
+	// fills holds a channel that is closed when the loop next becomes blocked by a full disk.
+	fills atomic.Pointer[chan struct{}]
+	// noRoom counts the Appends and proposals that were refused because the disk was full.
+	noRoom atomic.Uint64
+	// transferred counts the leaderships that were handed over because the disk was full.
+	transferred atomic.Uint64
+	// broken passes the error that has ended upkeep to the loop. Its capacity is 1.
+	broken  chan error
+	flusher flusher
+	purges  purges
 
-	// Run's own.
-	round    batch
-	ready    consensus.Ready
-	epoch    epoch
-	reads    pendingReads
+	// Only the loop uses the following fields.
+	round batch
+	ready consensus.Ready
+	epoch epoch
+	reads pendingReads
+	// transfer is the call that is waiting for a leadership transfer to end, or nil.
 	transfer *call
-	unsaved  int   // entries that the core has taken since the last Ready
-	bytes    int64 // what they take
-	room     room
-	alarm    consensus.Alarm // logged last
-	alarmed  time.Time
+	// unsaved is the number of entries for which space is reserved in this round, and which are not written yet.
+	unsaved int
+	// bytes is the total size of the unsaved entries.
+	bytes int64
+	room  room
+	// alarm is the last alarm that was logged, and alarmed is when that happened.
+	alarm   consensus.Alarm
+	alarmed time.Time
 }
 
-// epoch is one leadership of this node.
+// epoch is one period in which this node is the leader.
 type epoch struct {
 	term raft.Term
-	mark *watermark.Mark // commit index while it lasts; nil: none
+	// mark is the commit index that the proposals of this leadership wait for. It is closed when the leadership ends,
+	// and is nil while the node does not lead.
+	mark *watermark.Mark
 }
 
-// New makes the node that found start in its log. The caller has made durable what it found.
+// New creates a node from start, the state that was found in log. The caller must have synced the log.
 func New(o Options, start consensus.Start, log Log, net Transport) (*Node, error) {
 	o = o.withDefaults()
 	core, err := consensus.New(o.Core, start, log, o.Now())
@@ -169,17 +195,17 @@ func New(o Options, start consensus.Start, log Log, net Transport) (*Node, error
 	return n, nil
 }
 
-// Committed is the index up to which entries are committed, as far as this node knows. It is closed when the node stops.
+// Committed returns the watermark of this node's commit index. The watermark is closed when the node stops.
 func (n *Node) Committed() *watermark.Mark { return n.committed }
 
-// Soft is the node's role, its term and the leader it knows, as of the last round.
+// Soft returns the node's soft state, such as its role, term and leader, as of the last round.
 func (n *Node) Soft() consensus.SoftState { return *n.soft.Load() }
 
 // HandedOver counts the leaderships that this node gave away because its disk was full.
 func (n *Node) HandedOver() uint64 { return n.transferred.Load() }
 
-// Deliver takes a message from a peer; false: it was dropped. Its entries, which must be complete payloads that Append may
-// complete in place, belong to the node from then on.
+// Deliver queues a message from a peer, and returns false if the message was dropped. The node takes ownership of the
+// message's entries. Their payloads must include the header, which the log fills in.
 func (n *Node) Deliver(m raft.Message) bool {
 	n.spans.Stamp(&m)
 	return n.in.deliver(&m)

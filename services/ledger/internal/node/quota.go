@@ -9,10 +9,12 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// burstsPerSecond lets a leader that was busy with its disk make up for a tenth of a second.
+// burstsPerSecond sets the burst of the quota to a tenth of a second's bytes, so that a leader that was busy with its
+// disk can make up for the lost time.
 const burstsPerSecond = 10
 
-// PushQuota returns push.Limits.NewQuota for a rate. For 0 it returns nil, which limits nothing.
+// PushQuota returns a function for push.Limits.NewQuota that limits each follower to the given rate. For the rate 0 it
+// returns nil, which means no limit.
 func PushQuota(bytesPerSecond int64) func() push.Quota {
 	if bytesPerSecond <= 0 {
 		return nil
@@ -21,7 +23,8 @@ func PushQuota(bytesPerSecond int64) func() push.Quota {
 	return func() push.Quota { return pushQuota{rate.NewLimiter(rate.Limit(bytesPerSecond), burst), burst} }
 }
 
-// pushQuota is a token bucket on the core's clock. It allows a push whenever the earlier ones are paid for.
+// pushQuota is a token bucket on the core's clock. A push may overdraw the bucket, and the next push then waits until
+// the balance is no longer negative.
 type pushQuota struct {
 	limiter *rate.Limiter
 	burst   int

@@ -2,8 +2,10 @@ package node
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// pendingReads are the reads whose index is not confirmed yet. All that came in one round share one question.
+// pendingReads holds the reads whose index the core has not confirmed yet. All reads of one round form a readGroup, and
+// share one call of the core's Read.
 type pendingReads struct {
+	// last is the id of the latest group.
 	last    uint64
 	waiting map[uint64]*readGroup
 }
@@ -26,11 +28,11 @@ func (n *Node) read(now raft.Ticks, calls []*call) {
 	n.reads.waiting[n.reads.last] = &readGroup{at: now, calls: calls}
 }
 
-// confirmed answers the reads of one question.
+// confirmed answers the reads of the group id with the core's result.
 func (n *Node) confirmed(id uint64, index raft.Index, why raft.Reason) {
 	g := n.reads.waiting[id]
 	if g == nil {
-		return // twice, or too late
+		return // The answer is a duplicate, or the reads have already timed out.
 	}
 	delete(n.reads.waiting, id)
 	var err error
@@ -43,7 +45,7 @@ func (n *Node) confirmed(id uint64, index raft.Index, why raft.Reason) {
 	}
 }
 
-// expire ends the reads whose answer does not come.
+// expire fails the reads that have not been confirmed within readTimeout.
 func (n *Node) expire(now raft.Ticks) {
 	for id, g := range n.reads.waiting {
 		if now-g.at >= raft.Ticks(readTimeout.Milliseconds()) {

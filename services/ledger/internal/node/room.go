@@ -10,24 +10,31 @@ import (
 )
 
 const (
-	// leastRoom is the free space that a node needs to take over leadership or a list of members, bytes.
+	// leastRoom is the free space, in bytes, below which a node reports a full disk and declines to become leader in a
+	// transfer.
 	leastRoom = 4 << 10
-	// mostDoublings of RetryFull give the longest pause between two attempts to hand over leadership.
+	// mostDoublings limits how often the pause between two attempts to hand over is doubled, starting at RetryFull.
 	mostDoublings = 6
 )
 
-// room is the state of a full disk: the last failed reservation, and a leader's attempts to hand over. Only Run's goroutine uses it.
+// room tracks whether the disk is full, and a leader's attempts to hand over because of that. Only the loop uses it.
 type room struct {
-	why  error // of the last reservation; nil: it succeeded
-	need int64 // size of the failed reservation, bytes
+	// why is the error of the last failed reservation. It is nil while the disk is considered to have room.
+	why error
+	// need is the size in bytes of the largest reservation that has failed since the disk became full.
+	need int64
 
-	refused bool       // a proposal was refused since the last attempt to hand over
-	handing bool       // leadership is being handed over because the disk is full
-	tries   int        // failed attempts since the disk became full
-	next    raft.Ticks // earliest time of the next attempt
+	// refused is true if a proposal was refused for lack of space since the last attempt to hand over.
+	refused bool
+	// handing is true while leadership is being handed over because the disk is full.
+	handing bool
+	// tries counts the attempts to hand over since the disk became full.
+	tries int
+	// next is the earliest time of the next attempt.
+	next raft.Ticks
 }
 
-// reserve reserves disk space for entries, together with all that the core has taken before them in this round.
+// reserve reserves disk space for entries, in addition to the space that this round has already reserved.
 func (n *Node) reserve(entries int, bytes int64) error {
 	if entries == 0 {
 		return nil
@@ -41,7 +48,8 @@ func (n *Node) reserve(entries int, bytes int64) error {
 	return nil
 }
 
-// look tries a reservation and notes the result. A smaller reservation than the failed one does not clear the disk-full state.
+// look checks whether the entries would fit on the disk, and records the result in n.room. Once a reservation has
+// failed, the disk counts as full until one of at least the same size succeeds.
 func (n *Node) look(entries int, bytes int64) error {
 	err := n.log.Reserve(n.unsaved+entries, n.bytes+bytes)
 	switch {
@@ -53,15 +61,17 @@ func (n *Node) look(entries int, bytes int64) error {
 	return err
 }
 
-// lookAgain repeats a failed reservation, for callers that ask for the state of the disk and write nothing.
+// lookAgain repeats a failed reservation, and returns an error if the disk is still full. It serves callers that want
+// the current state of the disk but write nothing.
 func (n *Node) lookAgain() error {
 	if n.room.why != nil {
-		_ = n.look(1, n.room.need) // noted
+		_ = n.look(1, n.room.need) // look records the result in n.room.
 	}
 	return n.room.why
 }
 
-// lacksRoom reports whether a follower would drop the next entries. An empty log makes no file to find that out.
+// lacksRoom reports whether this node would drop the next entries for lack of space. Before the first commit it makes
+// no new reservation, because that would create a file in an empty log.
 func (n *Node) lacksRoom() bool {
 	if n.committed.Load() == int64(raft.NoIndex) {
 		return n.lookAgain() != nil
@@ -69,14 +79,15 @@ func (n *Node) lacksRoom() bool {
 	return n.look(1, max(leastRoom, n.room.need)) != nil
 }
 
-// refusesTransfer reports whether a message must not reach the core: a node with a full disk does not take over leadership. The
-// leader that offered it goes on leading after its transfer timeout.
+// refusesTransfer reports whether m is a TakeLeadership that must be dropped, because this node's disk is full. The
+// leader that sent it continues to lead after its transfer timeout.
 func (n *Node) refusesTransfer(m *raft.Message) bool {
 	return m.Type == raft.TakeLeadership && n.look(1, max(leastRoom, n.room.need)) != nil
 }
 
-// transferWhenFull hands over leadership after proposals were refused because the disk is full: another member may have space. A
-// member without space refuses, so all are tried in turn, the one with the longest log first, with growing pauses.
+// transferWhenFull tries to hand over leadership after a proposal was refused for a full disk, because another member
+// may have space. A member without space declines, so the attempts go through all suitable members in turn, with
+// growing pauses. The member with the longest log is tried first.
 func (n *Node) transferWhenFull(now raft.Ticks) {
 	r := &n.room
 	if !r.refused || r.handing || now < r.next {
@@ -100,13 +111,13 @@ func (n *Node) transferWhenFull(now raft.Ticks) {
 	r.tries++
 }
 
-// transferEnded notes how a hand-over because of a full disk has ended.
+// transferEnded records the outcome of a transfer that a full disk has caused, once the soft state shows its end.
 func (n *Node) transferEnded(old, s consensus.SoftState) {
 	if !n.room.handing || s.Role == consensus.Leader && s.Transferee != "" {
 		return
 	}
 	n.room.handing = false
-	if s.Term > old.Term { // else it leads on, or has lost its quorum
+	if s.Term > old.Term { // Without a new term, this node still leads or has merely lost its quorum.
 		n.transferred.Add(1)
 		n.o.Log.Warn("leadership handed over: the disk is full", "to", string(old.Transferee), "error", n.room.why)
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
-// Run drives the node until ctx ends (nil) or the log fails (its error). Then all that waits is ended with ErrStopped.
+// Run drives the node until ctx ends or the log fails. It returns nil in the first case, and the log's error in the
+// second. All calls that are still waiting then fail with ErrStopped.
 func (n *Node) Run(ctx context.Context) error {
 	upkeep, stop := context.WithCancel(ctx)
 	var children sync.WaitGroup
@@ -38,7 +39,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) loop(ctx context.Context) error {
 	tick := time.NewTicker(n.o.TickInterval)
 	defer tick.Stop()
-	var delayed <-chan time.Time // nil: no push is held back
+	var delayed <-chan time.Time // It is nil unless the core has postponed a push.
 	for {
 		var err error
 		select {
@@ -67,7 +68,8 @@ func (n *Node) loop(ctx context.Context) error {
 	}
 }
 
-// turn is one round: all that has come in, then the clock, then what follows from it.
+// turn runs one round. It takes all inputs from the inbox, then reads the clock, passes the inputs to the core, and
+// carries out the resulting work. Leases require that the clock is read after the inputs have arrived.
 func (n *Node) turn(ctx context.Context) error {
 	n.in.take(&n.round, n.flusher.running)
 	now := n.o.Now()
@@ -101,7 +103,8 @@ func (n *Node) turn(ctx context.Context) error {
 	return nil
 }
 
-// stepPush takes entries in, unless the disk has no room for them: the leader will send them again.
+// stepPush passes an Append to the core. It drops the Append if the disk has no room for its entries; the leader will
+// send them again.
 func (n *Node) stepPush(now raft.Ticks, m *raft.Message) {
 	bytes := int64(0)
 	for i := range m.Entries {
@@ -119,7 +122,7 @@ func (n *Node) step(now raft.Ticks, m *raft.Message) {
 	n.spans.Stepped(m, verdict, n.core.Committed())
 }
 
-// work does Readies until nothing is left to do.
+// work carries out one Ready after another, until the core has nothing left to do.
 func (n *Node) work(ctx context.Context) error {
 	n.unsaved, n.bytes = 0, 0
 	for {
@@ -137,13 +140,13 @@ func (n *Node) work(ctx context.Context) error {
 			}
 		}
 		if empty {
-			n.sharePurgeable() // time has passed, even where nothing was published
+			n.sharePurgeable() // The limits of purges also depend on the time, so refresh them even now.
 			return nil
 		}
 	}
 }
 
-// carryOut does one Ready, in the order of package consensus.
+// carryOut saves, sends and publishes one Ready, in the order that package consensus requires.
 func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
 	n.spans.Begin(r)
 	if err := n.save(ctx, r); err != nil {
@@ -165,7 +168,7 @@ func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
 	return nil
 }
 
-// save writes what must not be forgotten; all but the entries is durable when it returns.
+// save performs the writes of a Ready. When it returns, everything except the entries is durable.
 func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 	if r.Learned != nil {
 		if err := n.retryWhileFull(ctx, func() error { return n.log.SaveLearned(r.Learned) }); err != nil {
@@ -176,7 +179,7 @@ func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 	if r.HardState != nil {
 		if n.o.Async && r.HardState.Voter && !n.Soft().Voter {
 			if err := n.log.Sync(); err != nil {
-				return fmt.Errorf("sync the entries that earn the vote: %w", err)
+				return fmt.Errorf("sync the log before the node regains its vote: %w", err)
 			}
 		}
 		if err := n.store(ctx, spans.SaveVote, r, func() error { return n.log.SaveHard(*r.HardState) }); err != nil {
@@ -209,12 +212,13 @@ func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 	return nil
 }
 
-// store is retryWhileFull for a step that traces show.
+// store runs a disk operation like retryWhileFull, and records each attempt in the traces.
 func (n *Node) store(ctx context.Context, step spans.DiskStep, r *consensus.Ready, f func() error) error {
 	return n.retryWhileFull(ctx, func() error { return n.spans.Disk(step, r, f) })
 }
 
-// retryWhileFull repeats f as long as the disk is full. The node sends nothing meanwhile: it must not acknowledge what f writes.
+// retryWhileFull repeats f for as long as it fails because the disk is full. This blocks the loop, so the node sends
+// nothing meanwhile and cannot acknowledge what f has yet to write.
 func (n *Node) retryWhileFull(ctx context.Context, f func() error) error {
 	for {
 		err := f()
@@ -237,19 +241,20 @@ func (n *Node) retryWhileFull(ctx context.Context, f func() error) error {
 	}
 }
 
-// alarmInterval is the pause before an alarm that goes on is logged again.
+// alarmInterval is the pause before a recurring alarm is logged again.
 const alarmInterval = time.Minute
 
-// publish reports progress to waiting callers.
+// publish makes a Ready's soft state, commit index and read results visible to callers, and logs its alarms.
 func (n *Node) publish(r *consensus.Ready) {
 	if s := r.Soft; s != nil {
 		n.changed(*s, r.Committed)
 	}
 	if int64(r.Committed) > n.committed.Load() {
-		n.log.NoteCommitted(r.Committed) // before any caller learns of it
+		n.log.NoteCommitted(r.Committed) // Record the commit index before any caller can learn of it.
 	}
 	n.sharePurgeable()
-	n.committed.Advance(int64(r.Committed)) // first: a caller who learns that an entry is committed may look at this
+	// Advance this mark before the epoch's mark, because a caller that wakes up there may read Committed at once.
+	n.committed.Advance(int64(r.Committed))
 	if n.epoch.mark != nil {
 		n.epoch.mark.Advance(int64(r.Committed))
 	}
@@ -266,7 +271,9 @@ func (n *Node) publish(r *consensus.Ready) {
 	}
 }
 
-// changed begins and ends epochs. What is committed when one ends may be another's entries, so its waiters get no result.
+// changed publishes a new soft state. It begins and ends epochs, completes a waiting transfer, and logs the change.
+// When an epoch ends, its waiting proposals fail with an unknown outcome, because another leader's entries may be
+// committed at their indexes.
 func (n *Node) changed(s consensus.SoftState, committed raft.Index) {
 	old := n.Soft()
 	n.soft.Store(&s)
@@ -306,7 +313,8 @@ func (n *Node) endEpoch(err error) {
 	n.epoch = epoch{}
 }
 
-// inEpoch returns the mark of the leadership in which an entry of term was just taken.
+// inEpoch returns the watermark that a new entry of the given term must wait for. It begins the epoch of that term if
+// necessary.
 func (n *Node) inEpoch(term raft.Term) *watermark.Mark {
 	if n.epoch.mark == nil || n.epoch.term != term {
 		n.endEpoch(notLeader(""))
@@ -315,7 +323,7 @@ func (n *Node) inEpoch(term raft.Term) *watermark.Mark {
 	return n.epoch.mark
 }
 
-// stopped ends all waits.
+// stopped fails all waiting calls with ErrStopped, and refuses further ones.
 func (n *Node) stopped(cause error) {
 	err := error(ErrStopped)
 	if cause != nil {

@@ -11,14 +11,15 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// serve hands the calls of a round to the core. One that it has taken over is taken out of the slice; those for the status stay.
+// serve hands the calls of a round to the core, and sets each one to nil in the slice. It leaves the calls for the
+// status, which report answers at the end of the round.
 func (n *Node) serve(now raft.Ticks, calls []*call) error {
 	var reads []*call
 	for i, c := range calls {
 		switch c.kind {
 		case callRead:
 			reads = append(reads, c)
-		case callBootstrap, callEnlist: // they write to the disk, which may end the node
+		case callBootstrap, callEnlist: // They come last, because their disk write may fail and stop the node.
 			continue
 		case callStatus:
 			continue
@@ -66,7 +67,8 @@ func (n *Node) serveOne(now raft.Ticks, c *call) {
 	}
 }
 
-// report answers the calls that serve has left. It ends a round: before that, the core has terms, votes and entries that are not saved.
+// report answers the calls for the status. It runs at the end of a round, because before that the core may have terms,
+// votes and entries that are not saved yet.
 func (n *Node) report(calls []*call) {
 	for i, c := range calls {
 		if c != nil {
@@ -80,9 +82,10 @@ func (n *Node) report(calls []*call) {
 func (n *Node) propose(now raft.Ticks, c *call) error {
 	s := n.Soft()
 	switch {
-	case s.Role != consensus.Leader: // no file is made for what others will take
+	case s.Role != consensus.Leader: // Refuse before reserve can create a file for entries that go elsewhere.
 		return notLeader(s.Leader)
-	case c.term != raft.NoTerm && c.term != s.Term: // no leadership ends and another begins within one round
+	case c.term != raft.NoTerm && c.term != s.Term:
+		// The last round's term is recent enough, because one round cannot both end a leadership and begin another.
 		return notLeader("")
 	case n.room.handing:
 		return ErrTransferring
@@ -106,7 +109,7 @@ func (n *Node) propose(now raft.Ticks, c *call) error {
 	return nil
 }
 
-// errFatal marks an error after which core and log do not agree any more.
+// errFatal marks an error that must stop the node, because the core and the log may no longer agree.
 var errFatal = errors.New("node: the log has failed")
 
 // bootstrap makes the node a voter of a new group.
@@ -125,19 +128,19 @@ func (n *Node) begin(now raft.Ticks, h raft.HardState) error {
 	case err == nil:
 		n.core.Begin(now, h)
 	case errdefs.ClassOf(err) != errdefs.ResourceExhausted:
-		return fmt.Errorf("%w: enter a group: %w", errFatal, err)
+		return fmt.Errorf("%w: save the hard state to join a group: %w", errFatal, err)
 	}
 	return err
 }
 
-// refuse answers a call that was not served.
+// refuse answers a call with err. It does nothing if c is nil, which marks a call that has been served.
 func (c *call) refuse(err error) {
 	if c != nil {
 		c.done <- err
 	}
 }
 
-// upkeep syncs, where acks do not wait for it, and notes how far the log is.
+// upkeep saves a checkpoint at every checkpointInterval. With Async, it also syncs the log at every FlushInterval.
 func (n *Node) upkeep(ctx context.Context) {
 	interval := checkpointInterval
 	if n.o.Async {
@@ -167,7 +170,7 @@ func (n *Node) upkeep(ctx context.Context) {
 	}
 }
 
-// checkpoint notes how far the log is; without room on the disk the last one stays.
+// checkpoint saves a checkpoint of the log. A full disk is not an error, because the previous checkpoint stays valid.
 func (n *Node) checkpoint() error {
 	err := n.log.Checkpoint(raft.Index(n.committed.Load()))
 	if err == nil || errdefs.ClassOf(err) == errdefs.ResourceExhausted {
