@@ -630,7 +630,7 @@ func (n *simNode) has(r int8) bool {
 	return false
 }
 
-// Act is one event; its text form is the script of a trace.
+// simAct is one event of a trace: its name and three numbers. See parseTrace for their meaning.
 type simAct struct {
 	what    string
 	a, b, c int
@@ -638,6 +638,47 @@ type simAct struct {
 
 func (a simAct) String() string { return fmt.Sprintf("%s %d %d %d", a.what, a.a, a.b, a.c) }
 
+// parseTrace parses the notation in which the tests of this package write their scenarios. A trace is a list of events
+// that are separated by semicolons. An event is a name and up to three numbers, and a missing number is 0. The first
+// number, N, is the node to which the event happens. Node 0 is the master at the start.
+//
+// A set of nodes is a bit mask in which node i has the value 1<<i. For example, "promote 2 28" promotes node 2 while it
+// can ask only the nodes 2, 3 and 4, because 28 is 11100 in binary.
+//
+// These are the events of the untimed simulation (simState.event). The timed simulation has the same syntax but other
+// events, which world.apply lists.
+//
+//	put N 0 A        Master N appends a record that waits for A-1 slaves, or for ha.required slaves if A is 0.
+//	timeout N        The puts that are waiting on N time out.
+//	deliver N        Slave N receives one record.
+//	ack N            Slave N reports its offset.
+//	readable N       Slave N learns how far consumers may read.
+//	catchup N K F    Slave N does K+1 times "deliver", then "ack" and "readable". F = 1 omits "ack", F = 2 omits
+//	                 "readable", and F = 3 omits both.
+//	lag N            Slave N stops counting as in sync, or counts again.
+//	degraded N       Master N, which has too few slaves in sync, advances the readable offset as far as it may.
+//	follow N U S     N begins to follow U. If S is not 0, N crashes at that step (see stopTruncated).
+//	join N K F       N follows a writable master that it can reach, and then does "catchup N K F".
+//	sync N A         N flushes one record, or all records if A is not 0.
+//	checkpoint N     N saves its readable offset.
+//	retain N A       N removes its oldest file, or all flushed files if A is not 0.
+//	clean N          N stops cleanly.
+//	crash N          The process of N is killed.
+//	power N          N loses its power, and with it the unflushed records.
+//	wipe N           N stops and loses its disk.
+//	restart N        N starts.
+//	lead N           N, which has the role of a master, tries to begin accepting writes.
+//	boot N           N does "restart" and "lead".
+//	half N K         Like "lead", but N stops after it has asked K peers for their promise.
+//	halfcopy N K     Like "lead", but N crashes after it has copied at most K records from a peer.
+//	promote N SET K  An operator promotes N, which asks the nodes in SET. If K is not 0, N stops after K-1 of them.
+//	force N SET K    Like "promote", but the promotion is forced.
+//	demote N         An operator demotes N.
+//	required N R C   N restarts with ha.required = 1 + R%(nodes-1), after a clean stop, or a crash if C is not 0.
+//	agree N K        Master N polls its peers K+1 times for their ha.required. If K is not 0, its slaves learn of it.
+//	cut N M          The network between N and M fails.
+//	heal N M         The network between N and M works again.
+//	settle           All faults end, and an operator promotes the best node if no node becomes master by itself.
 func parseTrace(text string) (tr []simAct) {
 	for line := range strings.SplitSeq(text, ";") {
 		var a simAct

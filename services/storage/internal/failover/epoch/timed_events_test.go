@@ -18,7 +18,28 @@ const (
 	everyNode    = 9
 )
 
-// apply does one event of a trace: its name, the node, an argument, and the ticks that pass after it.
+// apply performs one event of a timed trace. An event is written "name N A T", and a missing number is 0 (see
+// parseTrace). N is the node, where 7 means theMaster, 8 theCandidate and 9 everyNode. A is the event's argument, and T
+// is the number of ticks that pass after the event. For example, "kill 7 0 20" kills the master and waits for 20 ticks.
+//
+//	wait                    Nothing happens while the ticks pass.
+//	await                   Time passes until a node is a candidate, and then for A more steps (less than a tick).
+//	measure                 The measurement of the longest gap between confirmed puts begins again.
+//	burst                   N takes A puts at once.
+//	start, kill, restart    N starts, is killed, or is killed and starts again.
+//	stop, quit              N stops cleanly, with or without handing its role over.
+//	power, shorten, wipe    N loses its unflushed records, its last record, or its whole disk.
+//	pause, suspend, resume  N freezes while its clock runs, freezes together with its clock, or continues.
+//	full, stall, free       The disk of N becomes full, hangs, or works again.
+//	mute, deafen, part      Messages of N are lost to, from, or both to and from the nodes in the bit mask A.
+//	reject                  Like "part", but both sides take each other for dead at once, as behind a firewall.
+//	isolate, heal           N loses all its links to other nodes, or gets them back.
+//	split                   The nodes in the bit mask A are cut off from all others.
+//	recover                 The faults of N end, and N starts.
+//	promote, demote         An operator promotes or demotes N.
+//	configure, revert       N restarts with the new or the old settings. If A is odd, it is killed first.
+//
+// Further events are in syncEvents (for config sync), witnessEvents and missingEvents (for a disk that is not mounted).
 func (w *world) apply(a simAct) {
 	id := a.a
 	if id == theCandidate {
