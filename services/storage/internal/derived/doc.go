@@ -1,35 +1,42 @@
-// Package derived follows the log's Readable mark and builds what is derived from the log: the consume queues,
-// and a list of indexes.
+// Package derived builds the data that is derived from the commit log: the consume queues and the indexes. Its
+// Dispatcher corresponds to RocketMQ's ReputMessageService. It follows the log's Readable watermark, the offset up to
+// which consumers may read.
 //
 //	log ~> Readable                    Gather            Commit
 //	  [ record | record | half.. ] -- per message ---> ---- per stretch ---> queues ~> Dispatched
 //	                    ^ stops here until Readable passes the record's end
 //
-// Until Finish, at the end, it never looks beyond Readable, and a record is dispatched only when all of it lies below: frames split records anywhere.
-// The rules are RocketMQ's: a unit for messages without a transaction and for commits, none for prepared and rollback
-// records; the tags code is the hash of TAGS, or in the schedule topic the time when the message is due; a blank record
-// leads to the next file. A record also gets a unit in each light queue (%LMQ%) that its properties name.
+// The Dispatcher does not read beyond Readable, except in Finish. It dispatches a record only when the whole record
+// lies below Readable, because a replication frame can end in the middle of a record.
 //
-// Records are checked here, with their checksums and their own offset, not when they arrive. A bad one with a valid one
-// after it is damage: it is reported once, counted and passed over, and the log is left as it is. A bad one with no
-// valid record after it stops the dispatcher there until there is.
+// An entry of a consume queue is called a unit. Units are built by RocketMQ's rules:
 //
-// The start is what Queues.Resume says. A queue that turns out to be short makes the dispatcher go back in the log to
-// where the queue ends; queues pass over what they have. After a truncation of the log its owner calls Truncated, or Reset,
-// before anything is appended.
+//   - An ordinary message and the commit of a transaction get a unit. Prepared and rollback records get none.
+//   - A unit's tags code is the hash of the property TAGS. In the schedule topic, it is the time at which the message
+//     is due.
+//   - A blank record ends a file, and the Dispatcher continues with the next file.
+//   - A record also gets a unit in each light queue (%LMQ%) that its properties name.
 //
-// A full disk is waited out by Run; every other error of the queues ends it.
+// The checksum and the stored offset of a record are verified here, not when a slave receives the record. An invalid
+// record that is followed by a valid one is damage: it is reported once, counted and skipped, and the log is not
+// changed. If no valid record follows, the Dispatcher waits at the invalid record until one does.
 //
-// Puts need the queues, so a start and a truncation wait for them. They wait for no Index: each one has a Feed, which
-// follows Dispatched from the index's own resume point, and truncates, drops and retries in the background. Readers go
-// through Feed.Read, which never shows them an index that is behind or wrong. A new index is a package below this one
-// and a call of Dispatcher.Add.
+// The Dispatcher starts at the offset that Queues.Resume returns. If a queue turns out to lack earlier units, the
+// Dispatcher goes back in the log to where that queue ends, and the other queues skip the units that they already have.
+// After a truncation of the log, the log's owner must call Truncated or Reset before anything is appended.
+//
+// If the disk is full, Run waits for space. Any other error of the queues ends Run.
+//
+// Puts need the queues, so a start and a truncation wait until the queues are up to date. They do not wait for any
+// Index. Each Index has a Feed, which follows the Dispatched watermark from the point that the index has reached. The
+// Feed also truncates the index, drops old data and retries in the background. Readers use Feed.Read, which never shows
+// them an index that is behind or wrong. To add an index, write a subpackage and register it with Dispatcher.Add.
 //
 //	Dispatched ~> Feed -- Add, per record; Commit, per MiB or 20 ms; Flush, every 30 s --> Index
 //
-// RocketMQ's names: ReputMessageService, CommitLogDispatcherBuildConsumeQueue, DispatchRequest,
-// CommitLog#checkMessageAndReturnSize, rollNextFile.
+// In RocketMQ, this work is done by ReputMessageService, CommitLogDispatcherBuildConsumeQueue, DispatchRequest,
+// CommitLog#checkMessageAndReturnSize and rollNextFile.
 //
-// What this package does not do: it holds no files, delivers no delayed messages, and does not build
-// the queues of inner batches: Units.Skip gets the messages that belong there.
+// What this package does not do: it owns no files, and does not deliver delayed messages. It also does not build the
+// queues of RocketMQ's inner batches; it passes the messages of such queues to Units.Skip.
 package derived

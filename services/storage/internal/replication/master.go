@@ -21,46 +21,53 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
 )
 
-// maxPending bounds connections that have not said anything valid yet; beyond it the oldest one goes.
+// maxPending is the most connections that may wait without having sent a valid handshake. Beyond that number, the
+// oldest one is closed.
 const maxPending = 256
 
-// Source is the log that a master streams. All methods may be called concurrently. One that is a link.FileSource too is sent
-// from by sendfile where large frames were granted.
+// Source is the commit log that a master streams to its slaves. Its methods must be safe for concurrent use. If it also
+// implements link.FileSource, the master uses sendfile for the slaves that were granted large frames.
 type Source interface {
 	link.Source
-	// Written returns the mark of the log's end. It is closed when the log is truncated.
+	// Written returns the watermark of the log's end. The watermark is closed when the log is truncated.
 	Written() *watermark.Mark
-	// FirstOffset returns the start of the first file.
+	// FirstOffset returns the offset at which the first file begins.
 	FirstOffset() int64
-	// FileSize returns the length of the log's files.
+	// FileSize returns the size of each of the log's files.
 	FileSize() int64
 }
 
-// MasterOptions configure a Master. Zero values mean the defaults.
+// MasterOptions configure a Master. A field with the zero value gets its default. The names in parentheses are
+// RocketMQ's settings.
 type MasterOptions struct {
-	// Heartbeat is the longest pause between frames (haSendHeartbeatInterval, 5 s).
+	// Heartbeat is the longest pause between two frames (haSendHeartbeatInterval). The default is 5 s.
 	Heartbeat time.Duration
-	// Housekeeping is the longest silence of a slave (haHousekeepingInterval, 20 s), also before its first bytes: a 4.9
-	// slave says nothing for 5 to 6 s.
+	// Housekeeping is how long a slave may be silent before its connection is closed (haHousekeepingInterval). The
+	// default is 20 s. It also applies before the first report, which a RocketMQ 4.9 slave sends only after 5 to 6 s.
 	Housekeeping time.Duration
-	// BatchSize is the largest body for plain slaves and without a larger grant (haTransferBatchSize, 32 KiB).
+	// BatchSize is the largest frame body for RocketMQ's slaves, and for Tandem's slaves that were not granted larger
+	// frames (haTransferBatchSize). The default is 32 KiB.
 	BatchSize int
-	// MaxFrame is the largest body that is granted (256 KiB).
+	// MaxFrame is the largest frame body that a Tandem slave can be granted. The default is 256 KiB.
 	MaxFrame int
-	// MaxSlaves bounds sessions and open grants together (16, at most 64).
+	// MaxSlaves limits the sum of sessions and unused grants. The default is 16, and the maximum is 64.
 	MaxSlaves int
-	// LegacySlaves serves plain RocketMQ slaves while the master accepts writes.
+	// LegacySlaves lets RocketMQ's own slaves connect, without a token, while the master accepts writes.
 	LegacySlaves bool
-	// LegacyPeers, when not empty, names the addresses that plain slaves may come from; others are refused. With LegacyOutside
-	// their reports confirm nothing. Either way one address counts once.
-	LegacyPeers   []netip.Addr
+	// LegacyPeers lists the addresses from which RocketMQ's slaves may connect. If it is empty, all are allowed. All
+	// connections from one address count as one slave.
+	LegacyPeers []netip.Addr
+	// LegacyOutside keeps the reports of RocketMQ's slaves from confirming puts.
 	LegacyOutside bool
-	// StartFromLast starts a plain slave that reports 0 at the newest file, as RocketMQ does, and not at the first.
+	// StartFromLast makes a RocketMQ slave with an empty log start at the newest file, as a RocketMQ master does.
+	// Otherwise it starts at the first file.
 	StartFromLast bool
-	// FallBehindMax is the lag from which a slave is not in sync (haSlaveFallbehindMax, 256 MiB).
+	// FallBehindMax is the lag in bytes at which a slave stops counting as in sync (haSlaveFallbehindMax). The default
+	// is 256 MiB.
 	FallBehindMax int64
 	Quota         Quota
-	// Congestion names the kernel's congestion control for the links; empty: the system's.
+	// Congestion names the TCP congestion control algorithm of the connections. If it is empty, the system's default is
+	// used.
 	Congestion string
 	TLS        TLS
 	Log        *slog.Logger
@@ -83,7 +90,9 @@ func (o MasterOptions) withDefaults() MasterOptions {
 	return o
 }
 
-// Master serves slaves: RocketMQ's HAService without its client. See Run. All methods may be called concurrently.
+// Master streams the commit log to slaves, and counts their reports. It corresponds to the server side of RocketMQ's
+// HAService. A Tandem slave first obtains a grant through the gRPC call Follow, and then connects with the grant's
+// token. All methods are safe for concurrent use.
 type Master struct {
 	o       MasterOptions
 	src     Source
@@ -93,15 +102,20 @@ type Master struct {
 	count   masterCounters
 	demand  demand
 
-	mu       sync.Mutex // not held while anything waits or is written
+	// mu guards the following fields. It is never held during a wait or a write to a connection.
+	mu sync.Mutex
+	// open is true between Open and Shut, while the master accepts writes.
 	open     bool
 	stopped  bool
 	sessions map[*session]struct{}
-	grants   map[wire.Token]*grant
-	offline  map[acks.Key]SlaveStatus
+	// grants holds the grants whose tokens have not been used yet.
+	grants map[wire.Token]*grant
+	// offline holds the last status of each slave that has disconnected.
+	offline map[acks.Key]SlaveStatus
 }
 
-// NewMaster makes a master that does not accept writes. src is used only while sessions exist and to compute lags.
+// NewMaster creates a Master, whose slaves confirm nothing until Open is called. It uses src only for sessions, and to
+// compute how far slaves are behind.
 func NewMaster(o MasterOptions, src Source) *Master {
 	o = o.withDefaults()
 	m := &Master{
@@ -117,14 +131,14 @@ func NewMaster(o MasterOptions, src Source) *Master {
 	return m
 }
 
-// Run accepts connections on ln until ctx ends (nil) or the listener fails (its error). It closes ln and all sessions and
-// returns when their goroutines have.
+// Run accepts connections on ln until ctx ends or the listener fails. It returns nil in the first case, and the
+// listener's error in the second. Before it returns, it closes ln and all sessions, and waits for their goroutines.
 func (m *Master) Run(ctx context.Context, ln net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer context.AfterFunc(ctx, func() { _ = ln.Close() })() // a listener that will not close is of no use to anybody
+	defer context.AfterFunc(ctx, func() { _ = ln.Close() })() // Nothing can be done if Close fails.
 	m.mu.Lock()
 	m.stopped = false
 	m.mu.Unlock()
@@ -142,11 +156,12 @@ func (m *Master) Run(ctx context.Context, ln net.Listener) error {
 	if stopping {
 		return nil
 	}
-	_ = ln.Close() // the error that ended the loop is the one that matters
+	_ = ln.Close() // The error of accept is more useful than an error of Close.
 	return err
 }
 
-// accept is RocketMQ's AcceptSocketService. It outlives errors that pass, such as too many open files.
+// accept serves each new connection in its own goroutine, like RocketMQ's AcceptSocketService. After a temporary error,
+// such as too many open files, it pauses and tries again.
 func (m *Master) accept(ctx context.Context, ln net.Listener, wg *sync.WaitGroup) error {
 	pause := backoff.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	warning := rate.Sometimes{Interval: time.Minute}
@@ -158,7 +173,7 @@ func (m *Master) accept(ctx context.Context, ln net.Listener, wg *sync.WaitGroup
 			wg.Go(func() { m.greet(conn) })
 			continue
 		case ctx.Err() != nil:
-			return nil //nolint:nilerr // the end was asked for
+			return nil //nolint:nilerr // ctx has ended, so the listener was closed on purpose
 		case errors.Is(err, net.ErrClosed):
 			return link.ErrBroken.WithMsg("the replication listener was closed").Wrap(err)
 		}
@@ -167,7 +182,8 @@ func (m *Master) accept(ctx context.Context, ln net.Listener, wg *sync.WaitGroup
 	}
 }
 
-// housekeep does what only time brings about.
+// housekeep runs the periodic checks until ctx ends. It updates which slaves are in sync, expires unused grants, and
+// reports stalled slaves.
 func (m *Master) housekeep(ctx context.Context) {
 	ticker := time.NewTicker(max(m.o.Housekeeping/20, time.Millisecond))
 	defer ticker.Stop()
@@ -184,8 +200,9 @@ func (m *Master) housekeep(ctx context.Context) {
 	}
 }
 
-// Open begins an epoch as master: Acked returns new marks, reports below ownStart (the start of the master's own epoch)
-// confirm nothing, plain slaves are served if allowed. The old marks are closed.
+// Open begins an epoch in which this node accepts writes as the master. ownStart is the offset at which the epoch
+// begins, and reports below it confirm nothing. Open closes the watermarks of the previous epoch, so callers must get
+// new ones from Acked. From now on RocketMQ's slaves are served, if the options allow them.
 func (m *Master) Open(ownStart int64) {
 	m.acks.Open(ownStart)
 	m.mu.Lock()
@@ -193,8 +210,9 @@ func (m *Master) Open(ownStart int64) {
 	m.mu.Unlock()
 }
 
-// Shut ends the epoch and all links: tokens are void, waiters on the marks of Acked get reason, and when it returns no
-// session uses the Source any more. Grants made later are served, but confirm nothing until the next Open.
+// Shut ends the epoch, closes all sessions and invalidates all tokens. Callers that wait on a watermark of Acked get
+// reason as their error. When Shut returns, no session uses the Source any more. Slaves with later grants are served,
+// but confirm nothing until the next Open.
 func (m *Master) Shut(reason error) {
 	if reason == nil {
 		reason = acks.ErrNotWritable
@@ -207,7 +225,7 @@ func (m *Master) Shut(reason error) {
 	finish(ended, reason)
 }
 
-// Revoke ends the links and grants of one node and returns when they have ended.
+// Revoke closes the sessions of one node and invalidates its grants. It returns when the sessions have ended.
 func (m *Master) Revoke(nodeID int64, reason error) {
 	if reason == nil {
 		reason = ErrRevoked
@@ -219,7 +237,8 @@ func (m *Master) Revoke(nodeID int64, reason error) {
 	finish(ended, reason)
 }
 
-// drop takes the chosen grants and the acks of the chosen sessions away and returns these sessions. m.mu is held.
+// drop deletes the selected grants, and stops counting the reports of the selected sessions. It returns these sessions,
+// which the caller must end. The caller must hold m.mu.
 func (m *Master) drop(which func(*session) bool, grants func(*grant) bool) []*session {
 	for token, g := range m.grants {
 		if grants(g) {
@@ -246,27 +265,29 @@ func finish(sessions []*session, reason error) {
 	}
 }
 
-// Acked returns the mark of the offset that k distinct slaves have confirmed, k from 1. It is closed by Shut and by the next
-// Open, which begins a new one, and outside of an epoch. For more slaves than there can be it never moves.
+// Acked returns the watermark of the offset that k different slaves have confirmed. k must be at least 1. The watermark
+// belongs to the current epoch: Shut and the next Open close it, and outside an epoch it is already closed. If k
+// exceeds the possible number of slaves, the watermark never advances.
 func (m *Master) Acked(k int) *watermark.Mark { return m.acks.Acked(k) }
 
-// InSync counts the slaves that report and are less than FallBehindMax behind.
+// InSync returns the number of slaves that send reports and are less than FallBehindMax behind.
 func (m *Master) InSync() int { return m.acks.InSync() }
 
-// InSyncChanged returns a mark that counts the changes of InSync; one that comes from the lag alone is noticed within a
-// twentieth of the housekeeping interval.
+// InSyncChanged returns a watermark that advances whenever InSync changes. If a slave merely falls behind, the change
+// is noticed within a twentieth of the Housekeeping interval.
 func (m *Master) InSyncChanged() *watermark.Mark { return m.acks.Changes() }
 
 // SlavesAt names the slaves that have confirmed the log up to offset, and the other connected slaves.
 func (m *Master) SlavesAt(offset int64) (confirmed, behind []string) { return m.acks.SlavesAt(offset) }
 
-// CountAt counts the slaves that have confirmed the log up to offset, and those that did so after a flush.
+// CountAt returns how many slaves have confirmed the log up to offset, and how many of them had flushed it first.
 func (m *Master) CountAt(offset int64) (acked, flushed int) { return m.acks.CountAt(offset) }
 
-// Pair returns what is confirmed in a pair with a witness.
+// Pair returns the view of the confirmations for a group of two nodes with a witness. In such a group, the master may
+// confirm puts alone while its slave is away.
 func (m *Master) Pair() acks.Pair { return acks.Pair{Tracker: m.acks} }
 
-// invalid is the error of a bad grant.
+// invalid returns the error for an argument whose value breaks a rule.
 func invalid(field string, value any, rule string) error {
 	return errdefs.Invalid(field, "%s", rule).With(field, value)
 }

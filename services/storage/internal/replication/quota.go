@@ -11,34 +11,39 @@ import (
 )
 
 const (
-	// portionsPerSecond spreads the quota over the second, so that a live send waits behind few bytes on the link.
+	// portionsPerSecond spreads the quota evenly over each second, so that other traffic on the same network link never
+	// waits behind a large burst.
 	portionsPerSecond = 100
-	// burstsPerSecond lets a sender that wakes up late make up for a tenth of a second.
+	// burstsPerSecond sets the burst of the quota to a tenth of a second's bytes, so that a sender that wakes up late
+	// can make up for the lost time.
 	burstsPerSecond = 10
-	// longestHold is the time after which a session that is held back checks again whether its slave is needed.
+	// longestHold is the longest time for which a session waits for its quota before it checks again whether puts need
+	// its slave.
 	longestHold = 50 * time.Millisecond
-	// confirmPatience is how long the other slaves may take for a confirmation before the quota ends.
+	// confirmPatience is how long the other slaves may take to confirm the log before the quota is lifted.
 	confirmPatience = 500 * time.Millisecond
-	// demandLife is how long the number of slaves that a put has asked for counts as required.
+	// demandLife is how long the quota takes into account that a put has asked for a certain number of slaves.
 	demandLife = 10 * time.Second
 )
 
-// Quota limits the rate to each slave that is at least FallBehindMax behind, unless a confirmation needs that slave.
-// It is RocketMQ's FlowMonitor. The zero value limits nothing.
+// Quota limits the rate to each slave that is at least FallBehindMax behind, unless puts cannot be confirmed without
+// that slave. It corresponds to RocketMQ's FlowMonitor. The zero value limits nothing.
 type Quota struct {
-	// BytesPerSecond is maxHaTransferByteInSecond.
+	// BytesPerSecond is the highest rate to one slave (RocketMQ's maxHaTransferByteInSecond).
 	BytesPerSecond int64
 	// Required is the number of slaves that a put waits for by default. It is 0 for an ASYNC_MASTER.
 	Required int
-	// Writable reports whether the node accepts puts now. If it does not, they may be waiting for a change of the
-	// master, and that for the copy.
+	// Writable reports whether the node accepts puts now. If it does not, the quota is lifted, because producers may be
+	// waiting for a new master that must first copy this node's log.
 	Writable func() bool
 }
 
-// demand remembers how many slaves the latest puts have asked for.
+// demand remembers how many slaves recent puts have asked for.
 type demand struct {
 	origin time.Time
-	until  [acks.MaxSlaves + 1]atomic.Int64 // for each number of slaves, a time.Duration since origin
+	// until[k] is the time until which a put's request for k slaves counts. It is stored as a time.Duration since
+	// origin.
+	until [acks.MaxSlaves + 1]atomic.Int64
 }
 
 func (d *demand) note(slaves int) {
@@ -53,10 +58,11 @@ func (d *demand) highest(now time.Time) int {
 	return slaves
 }
 
-// ExplicitAcks is the Master for puts that name their own number of slaves.
+// ExplicitAcks wraps the Master for puts that specify how many slaves must confirm them.
 type ExplicitAcks struct{ *Master }
 
-// Acked is Master.Acked, and also ends the quota of the slaves that such puts need.
+// Acked is like Master.Acked. It also records that puts need k slaves, which lifts the quota while fewer than k slaves
+// keep up.
 func (e ExplicitAcks) Acked(k int) *watermark.Mark {
 	if e.o.Quota.BytesPerSecond > 0 {
 		e.demand.note(k)
@@ -67,12 +73,15 @@ func (e ExplicitAcks) Acked(k int) *watermark.Mark {
 // pacer applies the Quota to one session. Only the session's writer uses it.
 type pacer struct {
 	limiter *rate.Limiter
-	portion int64 // bytes that are sent at once
-	goal    int64 // the log's end at goalAt, which the other slaves have to confirm
-	goalAt  time.Time
+	// portion is the most bytes that are sent at once.
+	portion int64
+	// goal is the end of the log at the time goalAt. Both are renewed when the required slaves have confirmed the goal,
+	// so an old goalAt shows that confirmations have stalled.
+	goal   int64
+	goalAt time.Time
 }
 
-// newPacer returns nil if there is no quota.
+// newPacer creates the pacer of a session. It returns nil if there is no quota.
 func newPacer(bytesPerSecond int64, frame int) *pacer {
 	if bytesPerSecond <= 0 {
 		return nil
@@ -83,14 +92,15 @@ func newPacer(bytesPerSecond int64, frame int) *pacer {
 	}
 }
 
-// isLimited reports whether the quota applies to the session while the log ends at end.
+// isLimited reports whether the quota applies to the session now. end is the end of the log.
 func (s *session) isLimited(end int64) bool {
 	o := &s.m.o
 	return s.pacer != nil && end-s.out.Pos() >= o.FallBehindMax && o.Quota.Writable() && !s.isNeeded(end)
 }
 
-// isNeeded reports whether puts cannot be confirmed without this slave, which is not in sync. A frozen slave counts as
-// in sync until its link times out, so the confirmations must also advance.
+// isNeeded reports whether puts cannot be confirmed without this slave, which is far behind. That is the case if too
+// few slaves are in sync, or if confirmations have stalled. The second test is needed because a frozen slave counts as
+// in sync until its connection times out.
 func (s *session) isNeeded(end int64) bool {
 	m, p, now := s.m, s.pacer, time.Now()
 	required := m.demand.highest(now)
@@ -114,7 +124,7 @@ func (s *session) sendWithinQuota(n int64) error {
 	missing := float64(n) - limiter.TokensAt(now)
 	if missing <= 0 {
 		err := s.out.Send(n)
-		limiter.ReserveN(now, int(s.out.Pos()-from)) // A frame ends with its file, so it may be shorter.
+		limiter.ReserveN(now, int(s.out.Pos()-from)) // Fewer than n bytes are sent at the end of a file.
 		return err
 	}
 	if err := s.out.Heartbeat(); err != nil {

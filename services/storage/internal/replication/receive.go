@@ -11,30 +11,42 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
 )
 
-// maxBodies bounds the pieces of one append.
+// maxBodies is the most frame bodies that are written to the log in one append.
 const maxBodies = 1024
 
-// upstream is one connection to the node that is followed. receive owns the reading and the appends, out the writing.
+// upstream is a slave's connection to the node that it follows. The goroutine of receive reads the frames and appends
+// them to the log, and out writes the reports.
 type upstream struct {
-	s     *Slave
-	conn  net.Conn
-	in    link.Reader
-	out   *link.Reporter
-	limit int // largest body
+	s    *Slave
+	conn net.Conn
+	in   link.Reader
+	out  *link.Reporter
+	// limit is the largest frame body that is accepted, in bytes.
+	limit int
 
-	buf    []byte
-	have   int   // bytes of an incomplete header at the start of buf
-	pos    int64 // own end, with what is in bodies
-	left   int   // bytes of the current frame still to come
+	buf []byte
+	// have is the number of bytes at the start of buf that belong to an incomplete header.
+	have int
+	// pos is the offset of the next expected byte: the end of the local log, plus the bytes in bodies.
+	pos int64
+	// left is the number of bytes that are still missing from the current frame's body.
+	left int
+	// bodies holds the received bytes that are not appended yet. Its slices point into buf.
 	bodies [][]byte
-	queued int64 // bytes in bodies
-	lead   bool  // byte 0 must be put before the first body
+	// queued is the total size of bodies.
+	queued int64
+	// lead is true if the slave must write byte 0 of the log itself before the first body, because a RocketMQ master
+	// was asked to start at offset 1. See StreamArgs.EmptyReport.
+	lead bool
 
-	heldBack func(time.Duration) // see StreamArgs
-	paused   bool                // the last frame was empty
+	// heldBack is StreamArgs.HeldBack. It may be nil.
+	heldBack func(time.Duration)
+	// paused is true if the last frame was empty.
+	paused bool
 
 	once sync.Once
-	err  error // why the link ended; read after both goroutines
+	// err is the reason why the connection ended. It may be read once receive and confirm have returned.
+	err error
 }
 
 func newUpstream(s *Slave, conn net.Conn, mark *watermark.Mark, end int64, a StreamArgs) *upstream {
@@ -54,21 +66,22 @@ func newUpstream(s *Slave, conn net.Conn, mark *watermark.Mark, end int64, a Str
 	return u
 }
 
-// end closes the link for the first reason given.
+// end closes the connection. If it is called more than once, the first reason is kept.
 func (u *upstream) end(reason error) {
 	u.once.Do(func() {
 		u.err = reason
-		_ = u.conn.Close() // it ends either way
+		_ = u.conn.Close() // The connection is given up even if Close fails.
 		u.out.Stop()
 	})
 }
 
-// receive reads bursts: what came of all bodies is appended at once, also a part of one, and then reported.
+// receive reads frames until the connection fails. After each read, it appends all body bytes that have arrived in one
+// write, even if the last frame is incomplete, and then reports the new end of the log.
 func (u *upstream) receive() error {
 	for {
 		n, err := u.read()
 		if err != nil {
-			return err // what came of the body under way is in the log
+			return err // All bytes that were received are in the log, even those of an incomplete frame.
 		}
 		u.s.lastReceive.Store(u.in.Last().UnixNano())
 		if err := u.take(u.have + n); err != nil {
@@ -77,7 +90,7 @@ func (u *upstream) receive() error {
 	}
 }
 
-// read waits for more bytes in buf.
+// read waits for more bytes and reads them into buf. After an empty frame, it passes the waiting time to heldBack.
 func (u *upstream) read() (int, error) {
 	if u.paused && u.heldBack != nil {
 		began := time.Now()
@@ -86,7 +99,8 @@ func (u *upstream) read() (int, error) {
 	return u.in.Read(u.buf[u.have:])
 }
 
-// take handles the first n bytes of buf and leaves only an incomplete header in it.
+// take parses the first n bytes of buf, and appends the frame bodies to the log. It leaves at most an incomplete header
+// in buf.
 func (u *upstream) take(n int) error {
 	b := u.buf[:n]
 	for len(b) > 0 {
@@ -139,7 +153,7 @@ func (u *upstream) header(h wire.Header) error {
 	return nil
 }
 
-// append puts bodies into the log and reports.
+// append writes the collected bodies to the log, and passes the log's new end to the reporter.
 func (u *upstream) append() error {
 	if u.queued == 0 {
 		return nil
@@ -160,10 +174,11 @@ func (u *upstream) append() error {
 	if err := u.out.Appended(u.pos); err != nil && !errors.Is(err, link.ErrPeerClosed) {
 		return err
 	}
-	return nil // a peer that has closed may have sent more before: the reading finds its end
+	// If the peer has closed the connection, frames may still be waiting to be read. The next reads find the end.
+	return nil
 }
 
-// confirm reports in the background until the link ends.
+// confirm sends reports in the background until the connection ends.
 func (u *upstream) confirm() {
 	if err := u.out.Run(); !errors.Is(err, link.ErrPeerClosed) {
 		u.end(err)

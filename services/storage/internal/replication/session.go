@@ -16,31 +16,42 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
 )
 
-// session is one slave's connection: RocketMQ's HAConnection. Two goroutines: read takes reports, write sends frames.
+// session is the master's side of the connection to one slave, like RocketMQ's HAConnection. It has two goroutines:
+// read receives the slave's reports, and write sends frames.
 type session struct {
 	acks.Member
-	m           *Master
-	conn        net.Conn
-	addr        string
-	legacy      bool
-	secure      bool
-	start       int64
+	m    *Master
+	conn net.Conn
+	addr string
+	// legacy is true for a RocketMQ slave, which connects without a token.
+	legacy bool
+	// secure is true if the connection uses TLS.
+	secure bool
+	// start is the offset at which the stream begins.
+	start int64
+	// frame is the largest size of a frame's body, in bytes.
 	frame       int
 	connectedAt time.Time
-	gone        chan struct{} // closed when the session is in no table any more
-	stalled     bool          // guarded by Master.mu
+	// gone is closed when the session has ended and the Master no longer lists it.
+	gone chan struct{}
+	// stalled is true if the slave has been logged as stalled. Master.mu guards it.
+	stalled bool
 
-	out     *link.Sender
-	pacer   *pacer // nil without a quota
+	out *link.Sender
+	// pacer limits the rate to this slave. It is nil if there is no quota.
+	pacer *pacer
+	// written is the watermark of the log's end.
 	written *watermark.Mark
 	gather  gatherer
-	wake    link.Nudge // of write
-	stop    atomic.Bool
-	once    sync.Once
-	err     error // why it ended; read after both goroutines
+	// wake interrupts the waits of the write goroutine.
+	wake link.Nudge
+	stop atomic.Bool
+	once sync.Once
+	// err is the reason why the session ended. It may be read once both goroutines have returned.
+	err error
 }
 
-// attach completes a session made by admit.
+// attach initializes a session that admit has created, and binds it to its connection.
 func (s *session) attach(m *Master, conn net.Conn) {
 	s.m, s.conn, s.wake = m, conn, link.NewNudge()
 	s.connectedAt = time.Now()
@@ -51,17 +62,17 @@ func (s *session) attach(m *Master, conn net.Conn) {
 	s.pacer = newPacer(m.o.Quota.BytesPerSecond, s.frame)
 }
 
-// end closes the session for the first reason given.
+// end closes the session. If it is called more than once, the first reason is kept.
 func (s *session) end(reason error) {
 	s.once.Do(func() {
 		s.err = reason
 		s.stop.Store(true)
-		_ = s.conn.Close() // it ends either way
+		_ = s.conn.Close() // The session ends even if Close fails.
 		s.wake.Send()
 	})
 }
 
-// serve runs a session that is in the tables already and takes it out again.
+// serve runs a session that admit has registered, and unregisters it when it has ended.
 func (m *Master) serve(s *session) {
 	peer := s.conn.RemoteAddr().String()
 	m.log.Info("slave connected", "node", s.Key.Node, "peer", peer, "legacy", s.legacy, "tls", s.secure,
@@ -70,7 +81,8 @@ func (m *Master) serve(s *session) {
 	wg.Go(func() { s.end(s.read()) })
 	s.end(s.write())
 	wg.Wait()
-	m.mu.Lock() // who has seen that it does not count any more must not find it listed as in sync
+	// Leave under the lock, so that the status never lists a slave as in sync after it has stopped counting.
+	m.mu.Lock()
 	m.acks.Leave(&s.Member)
 	delete(m.sessions, s)
 	m.keepOffline(s)
@@ -79,7 +91,8 @@ func (m *Master) serve(s *session) {
 	m.log.Info("slave disconnected", "node", s.Key.Node, "peer", peer, "acked", s.Ack(), "error", s.err)
 }
 
-// read is RocketMQ's ReadSocketService: of the reports that came together the last complete one counts.
+// read receives the slave's reports, like RocketMQ's ReadSocketService. If several reports arrive together, it
+// validates all of them, and applies only the last complete one.
 func (s *session) read() error {
 	in := link.NewReader(s.conn, s.m.o.Housekeeping)
 	var buf [512 * wire.ReportSize]byte
@@ -105,7 +118,8 @@ func (s *session) read() error {
 	}
 }
 
-// check refuses a report that the slave cannot mean.
+// check returns an error unless b begins with a valid report: an offset that is not beyond the bytes that were sent. It
+// also recognizes clients that speak another protocol to this port.
 func (s *session) check(b []byte) error {
 	off := wire.ParseReport(b)
 	why := badBeyond
@@ -120,13 +134,14 @@ func (s *session) check(b []byte) error {
 		if off <= s.out.Sent() {
 			return nil
 		}
-	case wire.Controller, wire.Remoting, wire.Unknown: // no slave reports them
+	case wire.Controller, wire.Remoting, wire.Unknown: // These bytes belong to other protocols, and are refused too.
 	}
 	s.m.count.badReport[why].Add(1)
 	return ErrBadReport.With("offset", off).With("sent", s.out.Sent()).With("why", badNames[why])
 }
 
-// report passes a legal report on. One below the one before is taken at its word: the slave has less than we thought.
+// report applies a valid report. A report below the previous one is believed, because it means that the slave has less
+// of the log than it had reported.
 func (s *session) report(off int64) {
 	if off < s.Ack() {
 		s.m.count.badReport[badWentBack].Add(1)
@@ -138,7 +153,7 @@ func (s *session) report(off int64) {
 	}
 }
 
-// write is RocketMQ's WriteSocketService. It returns when the session has ended.
+// write sends frames until the session ends, like RocketMQ's WriteSocketService.
 func (s *session) write() error {
 	for !s.stop.Load() {
 		if err := s.step(); err != nil {
@@ -148,7 +163,8 @@ func (s *session) write() error {
 	return link.ErrBroken
 }
 
-// step sends what may be sent, or waits. A small frame that was held back takes all that has gathered.
+// step sends the next bytes of the log, or waits if there is nothing to send. While the gatherer holds small frames
+// back, step sends only full frames. The remaining bytes then go out together once the slave has reported.
 func (s *session) step() error {
 	select {
 	case <-s.written.Done():
@@ -172,8 +188,9 @@ func (s *session) step() error {
 	return s.out.Send(n)
 }
 
-// pause waits for the next byte, or, while small frames are held back, for a full frame or the confirmation. When it is
-// time it sends a heartbeat.
+// pause waits until there is something to send, and sends a heartbeat if that takes too long. If free is true, one new
+// byte is enough. Otherwise small frames are being held back, and pause waits for a full frame or for the slave's
+// report.
 func (s *session) pause(free bool) error {
 	want := s.out.Pos() + 1
 	if !free {
@@ -182,7 +199,8 @@ func (s *session) pause(free bool) error {
 	err := s.written.WaitUntil(s.wake, want, s.out.Last().Add(s.m.o.Heartbeat))
 	switch {
 	case err == nil, errors.Is(err, link.ErrNudged):
-		runtime.Gosched() // those whom the same report woke put first: one frame takes it all
+		// Yield, so that the producers that the same report has woken can append first and share one frame.
+		runtime.Gosched()
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
 		return s.out.Heartbeat()

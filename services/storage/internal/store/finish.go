@@ -9,8 +9,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Finish waits for what Begin's message asks for. The error is nil unless ctx ended first or the log failed for good
-// (class DataLoss): after an error of another class the message is not stored.
+// Finish waits until the message that Begin has appended is flushed and confirmed by slaves, as far as the put requires
+// that. It corresponds to RocketMQ's handleHA.
+//
+// A timeout or a lack of slaves is reported in Result.Status, not as an error. Finish returns an error only if ctx has
+// ended first, or if the log has failed permanently (class DataLoss). The message may be stored in both cases.
 func (s *Store) Finish(ctx context.Context, p *Pending) (Result, error) {
 	err := s.finish(ctx, p)
 	p.completeBatch()
@@ -32,7 +35,8 @@ func (s *Store) finish(ctx context.Context, p *Pending) error {
 	return nil
 }
 
-// OutlivedEpoch reports whether a finished put is unconfirmed and its epoch has ended, so that it may be truncated.
+// OutlivedEpoch reports whether a finished put is unconfirmed and the master's epoch has ended since the append. The
+// message may then be truncated from the log.
 func (p *Pending) OutlivedEpoch() bool {
 	return p.Status != PutOK && p.Offset >= 0 &&
 		(p.acked != nil && p.acked.Err() != nil || p.flushed != nil && p.flushed.Err() != nil)
@@ -59,9 +63,9 @@ func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
 	case err == nil:
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errdefs.ClassOf(err) == errdefs.DataLoss: // the log has failed
+	case errdefs.ClassOf(err) == errdefs.DataLoss: // The log has failed permanently.
 		return err
-	default: // the deadline, a truncation, or the end of the process
+	default: // The deadline has passed, the log was truncated, or the process is stopping.
 		p.Status, p.Err = FlushDiskTimeout, errFlushTimeout.With("offset", p.Offset)
 	}
 	return nil
@@ -85,7 +89,9 @@ func (s *Store) setAckStatus(ctx context.Context, p *Pending, err error) error {
 	case err == nil:
 	case ctx.Err() != nil && !errors.Is(err, context.DeadlineExceeded):
 		return ctx.Err()
-	default: // the deadline, or the epoch has ended: the message is here, and it is not known which slaves have it
+	default:
+		// The deadline has passed, or the epoch has ended. The message is in the local log, but it is not known which
+		// slaves have it.
 		p.Status = FlushSlaveTimeout
 		p.Err = errSlaveTimeout.With("offset", p.Offset).With("required", p.acks)
 	}

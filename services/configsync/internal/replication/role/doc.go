@@ -1,5 +1,5 @@
-// Package role decides whether this node takes changes, and prepares it to lead, like RocketMQ's
-// BrokerPreOnlineService.
+// Package role decides whether this config sync node accepts changes, and prepares the node to become the master, like
+// RocketMQ's BrokerPreOnlineService. The node follows the role of its storage.
 //
 //	        storage: master of epoch E accepts writes
 //	┌───────┐ ─────────────────────▶ ┌─────────┐ tables complete, peers polled ┌──────────┐
@@ -8,29 +8,35 @@
 //	 follows    storage: no master, or silent      ◀──── the epoch ends: changes wait or are refused,
 //	 (syncer)                                            buffered commits are saved, then the node follows
 //
-// A new master takes no change before it has done this, in this order:
+// A new master accepts no change until it has completed these steps:
 //
-//  1. It polls each peer, takes the newer table of topics and of groups, and pulls offsets that differ. It waits for
-//     peers up to TakeoverWait, and only briefly for those that probes have shown to be dead. If both copies of one of
-//     its own tables are broken, it waits for a complete one. If it has no tables beside a log with messages, it waits
-//     for a peer that has some, or for all peers. It does the same if it lacks committed changes of an
-//     earlier leader (behind.go). Package replica explains why that keeps every confirmed change.
-//  2. It adopts its own offsets and the pulled ones. Each table counts up to where the log of its epoch and the present
-//     log diverge (package epochs). The messages after that point are other ones now, so consumers must read them.
-//  3. It stamps all tables with the epoch. Nodes that followed it then refuse masters of lower epochs.
+//  1. It polls each peer. It adopts a peer's table of topics or of consumer groups if that table is newer, and fetches
+//     the offsets that differ.
+//  2. It merges its own offsets with the fetched ones. The offsets of each table are valid only up to the point where
+//     the commit log of that table's epoch diverges from the present log (see package epochs). The messages after that
+//     point have been replaced, so consumers must still read them.
+//  3. It marks all tables with its epoch. Nodes that have copied these tables then refuse masters of lower epochs.
 //
-// The poll reports the new epoch to the peer. The peer answers when no lower epoch can change anything there any more:
-// no client's change, no transfer from a master, no other takeover. So the answer shows everything that this node has
-// to know of the peer.
+// In step 1, the node waits for its peers for up to TakeoverWait, and only briefly for peers that probes have shown to
+// be down. It waits longer in three cases:
 //
-// The peer saves the epoch before it answers (package epochfile). Without that, a restarted peer whose storage does not
-// know the epoch yet, and still leads in a lower one, would take changes of topics and groups that are lost when it
-// follows.
+//   - If both the file and the backup of one of its tables are damaged, it waits for a peer with a complete table.
+//   - If it has no tables although its commit log has messages, it waits for a peer that has tables, or for all peers.
+//   - If it lacks confirmed changes of an earlier master, it likewise waits for a peer that has them, or for all peers
+//     (see behind.go). Package replica explains why this keeps every confirmed change.
 //
-// While it leads, the node goes on polling peers that did not respond, and polls a slave that shows higher offsets than
-// its own. It adopts their offsets when they respond. So an offset that was committed anywhere counts everywhere in the
-// end.
+// The poll tells the peer the new epoch. The peer answers only when nothing from a lower epoch can change its tables
+// any more: neither a client's change, nor a transfer from a master, nor another takeover. So the answer contains
+// everything that the new master needs from that peer.
 //
-// What this package does not do: it promotes no node. The storage does, or the configuration of a node that runs
-// without one.
+// The peer saves the epoch before it answers (see package epochfile). Otherwise it could forget the epoch in a restart.
+// If its storage were still the master of a lower epoch, the peer would then accept changes of topics and consumer
+// groups, and lose them as soon as it follows the new master.
+//
+// While it is the master, the node keeps polling the peers that have not responded. It also polls any slave that
+// reports higher offsets than the master has. It adopts the offsets of these nodes when they respond, so an offset that
+// was committed on any node eventually reaches all nodes.
+//
+// What this package does not do: it does not choose the master. The storage does that, or the configuration if the node
+// runs without a storage.
 package role

@@ -18,20 +18,25 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// session is the period in which a slave follows one master.
+// session is the period in which a slave follows one master. It keeps the tables up to date in two ways. A Watch stream
+// for each table delivers changes as they happen, and periodic rounds compare all versions and fetch what is missing.
 type session struct {
-	syncer      *Syncer
-	masterAddr  string // the master's address
-	client      configsyncv1.ConfigSyncServiceClient
-	roundWanted syncx.Wakeup // a round is wanted soon
+	syncer     *Syncer
+	masterAddr string
+	client     configsyncv1.ConfigSyncServiceClient
+	// roundWanted starts a round before the next interval is over.
+	roundWanted syncx.Wakeup
 	cancel      context.CancelCauseFunc
 	// epochHistory is the epoch history of the master's log. It is nil if the master has no storage.
 	epochHistory epochs.History
-	// isListedByMaster says that the master has this node among its peers, and takes the offsets that are ahead here.
+	// isListedByMaster is true if the master lists this node among its peers. The master then fetches the offsets that
+	// are higher on this node than in its own tables.
 	isListedByMaster bool
-	// waitsForStorage says that a transfer of consumer offsets is waiting for the storage.
+	// waitsForStorage is true while a transfer of consumer offsets waits until the local storage has the messages that
+	// the offsets refer to.
 	waitsForStorage atomic.Bool
-	// offsetsMayWaitForLog says that such transfers may wait. Only the watch brings their changes then, in order.
+	// offsetsMayWaitForLog is true once transfers of consumer offsets are subject to that wait. From then on, rounds
+	// leave their changes to the Watch stream, which delivers them in order.
 	offsetsMayWaitForLog atomic.Bool
 }
 
@@ -39,7 +44,7 @@ func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient
 	return &session{syncer: s, masterAddr: master, client: c, roundWanted: syncx.NewWakeup()}
 }
 
-// run follows the master until that stops leading or answering, or ctx ends. It always returns an error.
+// run follows the master until it stops leading or answering, or until ctx ends. It always returns an error.
 func (se *session) run(ctx context.Context) error {
 	ctx, se.cancel = context.WithCancelCause(ctx)
 	var all sync.WaitGroup
@@ -51,13 +56,13 @@ func (se *session) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// endsSession reports whether err is about the master and not about one table.
+// endsSession reports whether err concerns the master as a whole, rather than the transfer of one table.
 func endsSession(err error) bool {
 	switch errdefs.ReasonOf(err) {
 	case errdefs.ReasonNotMaster, "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
 		return true
 	}
-	return errdefs.ClassOf(err) == errdefs.Unavailable // A failed local disk has this class too.
+	return errdefs.ClassOf(err) == errdefs.Unavailable // A failure of the local disk has this class too.
 }
 
 // keepWatching watches one table, and starts again with backoff after each failure.
@@ -80,7 +85,7 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 		full = gap || errors.Is(err, table.ErrOtherContent)
 		if gap && took {
 			full = false
-			continue // a round was faster; the next stream begins at what is here now
+			continue // A round has updated the table first. Watch again from the current local version.
 		}
 		st.RecordFailure(err)
 		if !pause.Wait(ctx) {
@@ -89,7 +94,8 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 	}
 }
 
-// watchTable applies one transfer after the other until the stream ends, and reports whether it has applied any.
+// watchTable opens a Watch stream for one table, and applies its transfers until the stream ends. If full is true, it
+// asks for the whole table first. took reports whether it has applied any transfer.
 func (se *session) watchTable(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
 	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
 	defer dog.end()
@@ -109,13 +115,13 @@ func (se *session) watchTable(ctx context.Context, k entry.Kind, full bool) (too
 			return took, dog.stallErrorOr(err)
 		}
 		took = true
-		dog.pause() // until the next change there is nothing to receive
+		dog.pause() // Silence is normal until the next change, so the watchdog must not fire.
 		m = se.newTransferStats(k, false)
 		m.pushedByMaster = true
 	}
 }
 
-// runRounds runs a round at every interval, and when one is wanted.
+// runRounds runs a round about once in each RoundInterval, and whenever roundWanted is signalled.
 func (se *session) runRounds(ctx context.Context) {
 	for {
 		d := se.syncer.opts.RoundInterval
@@ -135,8 +141,8 @@ func (se *session) runRounds(ctx context.Context) {
 	}
 }
 
-// runRound fetches the tables that differ. It returns an error about the master, and records a table's error in its
-// progress.
+// runRound compares the versions of all tables with the master, and fetches the tables that differ. It returns an error
+// only if the comparison fails. The error of a single table is recorded in that table's status.
 func (se *session) runRound(ctx context.Context) error {
 	cctx, cancel := context.WithTimeout(ctx, se.syncer.opts.SilenceTimeout)
 	defer cancel()
@@ -162,7 +168,7 @@ func (se *session) runRound(ctx context.Context) error {
 		switch {
 		case i < 0:
 			se.syncer.tableStates[k].RecordFailure(errBadAnswer.With("kind", k).
-				WithMsg("the master did not answer for this kind"))
+				WithMsg("the master's answer lacks this table"))
 		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
 			se.syncer.tableStates[k].RecordSuccess(ResultUnchanged)
 		case k == entry.ConsumerOffsets && se.mustSkipOffsets(resp.GetKinds()[i]):
@@ -179,7 +185,8 @@ func (se *session) runRound(ctx context.Context) error {
 	return nil
 }
 
-// syncTable brings one table up to date, after a Check that was sent at the time asked.
+// syncTable brings one table up to date. c is the master's verdict on the table, from a Check that was sent at the time
+// asked.
 func (se *session) syncTable(
 	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
 ) error {
@@ -198,7 +205,8 @@ func (se *session) syncTable(
 		case !k.IsOffsetTable():
 			err = table.ErrOtherContent.With("kind", k)
 		case st.recordMismatch(own.Version(), own.ContentHash()):
-			st.RecordSuccess(ResultUnchanged) // Local offsets are ahead, and the master fetches them.
+			// An earlier round saw the same difference, so the local offsets are ahead. The master fetches them.
+			st.RecordSuccess(ResultUnchanged)
 		default:
 			err = se.fetchAndMerge(ctx, k, nil)
 		}

@@ -1,33 +1,39 @@
-// Package registry owns the current tables: RocketMQ's ConfigManager and its four children, in one folder with the same
-// files.
+// Package registry holds the current version of the four tables of config sync, and saves every change. It corresponds
+// to RocketMQ's ConfigManager and its four subclasses, and uses the same JSON files.
 //
 //	change ──▶ queue ──▶ next Table ──▶ journal record, synced ──▶ published ~> ChangeCount(kind)
 //	commit ──▶ buffered ──(commitInterval, or who waits)──▶ one change for all
 //	Run: every FileSaveInterval  topics.json, consumerOffset.json, delayOffset.json, subscriptionGroup.json  if stale
 //
-// Save, then publish: what Snapshot returns, and so what slaves and watchers get, survives a crash. A change is
-// answered after the sync; changes that wait at the same time share one. Offset commits are the exception: unless the
-// caller waits, they are answered when buffered, visible to Offset at once, and saved a moment later. A crash may lose
-// the last commitInterval of them. A full disk delays them. Commits that are still unsaved when the epoch ends are
-// saved later, without a version of their own.
+// A change is saved before it is published. So every table that Snapshot returns, and that slaves and watchers receive,
+// survives a crash. A change is confirmed after the journal is synced, and concurrent changes share one sync.
+//
+// Commits of consumer offsets are the exception. Unless the caller asks to wait, a commit is confirmed as soon as it is
+// buffered. Offset returns it at once, and it is saved a moment later. A crash may therefore lose the commits of the
+// last commitInterval, and a full disk delays saving them. Commits that are still unsaved when the master's epoch ends
+// are saved later, and do not give the table a new version.
 //
 // # Files
 //
-// The JSON files are written by temporary file, sync, rename and sync of the folder; the previous one stays as .bak.
-// The journal lies below tandem/ (disk/FORMAT.md) and reaches back to the backup, so a broken file loses nothing as
-// long as its backup and the journal exist. Open reads the file, or the backup where the file is missing, empty,
-// incomplete, garbage or unreadable, and applies the journal's records that follow it. If another program has written
-// the file since, its content counts, with the reset epochs of the journal.
+// A JSON file is replaced atomically: the registry writes and syncs a temporary file, renames it, and syncs the folder.
+// The previous file is kept as a backup with the suffix .bak. The journal lies in the folder tandem/ (see
+// disk/FORMAT.md), and has all changes since the backup. So a damaged file loses nothing as long as its backup and the
+// journal exist.
 //
-// If neither copy can be read, the table is not complete, and CheckComplete returns the error. The table is then
-// neither changed nor served until a peer has sent a complete one. JSON of an unknown shape is an error of Open: a
-// newer version wrote it, and nothing is changed on disk.
+// Open reads each JSON file, and applies the later records of the journal. It uses the backup if the file is missing,
+// empty, incomplete, corrupt or unreadable. If another program has written the file in the meantime, that content is
+// used. The journal then supplies only the reset epochs, which mark the offsets that an operator has reset and which
+// the JSON format cannot hold.
+//
+// If neither the file nor its backup can be read, the table is incomplete, and CheckComplete returns the error. The
+// table is then neither changed nor served until a peer has sent a complete copy. If a file holds JSON with an unknown
+// structure, Open assumes that a newer version wrote it, and fails without changing anything on disk.
 //
 // # Errors
 //
-// A full disk, or a write that failed and was undone, is the error of that change, and the table is unchanged. A failed
-// sync is ErrFaulted: Run returns it, nothing is saved any more, and reads go on.
+// If the disk is full, or if a write has failed and was undone, only that change fails, and the table is unchanged. A
+// failed sync is fatal: Run returns ErrFaulted, and nothing more is saved. Reads continue to work.
 //
-// What this package does not do: it does not know who leads, who may do what, or where a queue ends; package table has
-// the rules of merging, package journal the records.
+// What this package does not do: it does not know which node is the master, which rights a caller has, or where a queue
+// ends. Package table has the rules for merging tables, and package journal stores the journal's records.
 package registry

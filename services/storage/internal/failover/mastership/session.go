@@ -13,10 +13,12 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// errFullResync makes a session ask again, for the entire log of its upstream.
-var errFullResync = errors.New("a truncation would lose waiting messages")
+// errFullResync makes a session repeat its handshake and ask for the upstream's entire log. The upstream is the node
+// that this node follows.
+var errFullResync = errors.New("a truncation would lose delayed messages")
 
-// linkRefusedError is an upstream's REFUSE or REVOKE, or a slave's rejection of an answer.
+// linkRefusedError reports that a replication link was refused: the upstream has answered REFUSE or REVOKE, or this
+// node has rejected the upstream's answer.
 type linkRefusedError struct{ err *errdefs.Error }
 
 func (r *linkRefusedError) Error() string { return r.err.Error() }
@@ -26,17 +28,21 @@ func linkRefusal(reason, remedy string) error {
 	return &linkRefusedError{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
-// followPurpose is why a node is followed. The zero value is for the configured upstream, master or not.
+// followPurpose says why this node follows another one. With the zero value, it follows its configured upstream,
+// whether that is the master or a slave.
 type followPurpose struct {
-	// requiresMaster requires the upstream to still be the writable master, as only its direct slaves confirm puts.
+	// requiresMaster is true if the upstream must be the master and accept writes. Only the master's direct slaves can
+	// confirm puts.
 	requiresMaster bool
-	// copiesBestLog says that this node fetches a better log before it becomes master. See also SlaveState.
+	// copiesBestLog is true if this node is about to become master, and first copies a peer's more complete log.
 	copiesBestLog bool
-	copySource    *epoch.PeerState
+	// copySource is the state that this peer has reported in the election; see epoch.SlaveState.
+	copySource *epoch.PeerState
 }
 
-// runFollowSession runs one replication link to its end: the handshake, a comparison by checksums if the histories have
-// no common epoch, a truncation if needed, and the stream.
+// runFollowSession follows the node at addr until the replication link ends. It performs the handshake, compares the
+// logs by checksums if their epochs cannot show where they diverge, truncates the local log if necessary, and then
+// receives the stream.
 func (m *Manager) runFollowSession(ctx context.Context, addr string, why followPurpose) (err error) {
 	ctx, steps := m.newLinkTrace(ctx, addr)
 	defer func() { steps.end(ctx, err) }()
@@ -65,7 +71,8 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 		p := epoch.DecideFollowPlan(own, a)
 		if want := m.opts.LogFileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
 			p = epoch.FollowPlan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
-				"mappedFileSizeCommitLog is %d here, and the upstream's files have %d bytes: set it to that, or leave it out to take that", want, a.FileSize)}
+				"mappedFileSizeCommitLog is %d here, and the upstream's files have %d bytes: "+
+					"set it to the upstream's size, or remove the setting", want, a.FileSize)}
 		}
 		gone := why.requiresMaster && !a.WritableMaster
 		if p.Refused || p.CompareLogs || gone {
@@ -77,7 +84,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 			continue
 		case p.Refused:
 			if why.requiresMaster && p.Reason == epoch.ReasonStaleEpoch {
-				steps.discard() // In an ordinary change, a slave that has just promised asks the old master once more.
+				steps.discard() // This is normal in a change of the master, so it is not traced as a failure.
 			}
 			return linkRefusal(p.Reason, p.Remedy)
 		case gone:
@@ -96,7 +103,8 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 	}
 }
 
-// applyPlanAndStream applies the plan and streams. A node that empties its log is incomplete until it has caught up.
+// applyPlanAndStream prepares the local log as the plan p requires, and then receives the stream. A node that empties
+// its log counts as incomplete until it has caught up, because it may lack messages that it had confirmed.
 func (m *Manager) applyPlanAndStream(
 	ctx context.Context, addr string, fs FollowStream, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan,
 	steps *linkTrace,
@@ -114,13 +122,14 @@ func (m *Manager) applyPlanAndStream(
 		return err
 	}
 	err = m.receiveStream(ctx, addr, fs, a, p, own.CopiesToLead, steps)
-	if errors.Is(err, errCopied) && own.Lineage.Complete() { // The node has exchanged its log for a better-ranked one.
+	if errors.Is(err, errCopied) && own.Lineage.Complete() {
+		// The node was complete before, and has now replaced its log with one that ranks higher in the election.
 		m.markCompleteWhenCaughtUp(ctx, p.NextLineage, a.End)
 	}
 	return err
 }
 
-// fileSizeOrZero is 0 for a log without files.
+// fileSizeOrZero returns the size of the log's files, or 0 if the log is empty.
 func (m *Manager) fileSizeOrZero() int64 {
 	if m.log.End() <= m.log.FirstOffset() {
 		return 0
@@ -128,7 +137,8 @@ func (m *Manager) fileSizeOrZero() int64 {
 	return m.log.FileSize()
 }
 
-// sendFollow sends the Follow and takes the first answer.
+// sendFollow opens the gRPC stream Follow to the upstream, and returns the stream with its first answer. below lists
+// the ids of the nodes that follow this node.
 func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveState, below []int64) (FollowStream, epoch.FollowAnswer, error) {
 	l := own.Lineage
 	if own.CopiesToLead {
@@ -162,8 +172,9 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 	return fs, a, nil
 }
 
-// applyPlan disconnects this node's slaves, copies the diverging bytes to rollback/, truncates the log, and saves the
-// epoch history. Each step is durable, and after a crash the next Follow reaches the same result.
+// applyPlan prepares the local log for following the upstream. As far as the plan requires, it disconnects this node's
+// slaves, copies the diverging bytes to rollback/, truncates the log, and saves the epoch history. Each step is
+// durable, and after a crash the next handshake leads to the same result.
 func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan) error {
 	if p.Truncate && m.opts.Retention != nil {
 		resume := m.opts.Retention.Pause()
@@ -182,13 +193,15 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		err := m.log.Rollback(p.RollbackFrom, a.Epochs.Last().Epoch, m.opts.MaxRollbackBytes)
 		switch full := errdefs.ReasonOf(err) == epoch.ReasonRollbackFull; {
 		case full && !m.opts.AllowDataLoss:
-			return linkRefusal(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
-				"raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
+			return linkRefusal(epoch.ReasonRollbackFull, fmt.Sprintf(
+				"the log range [%d, %d) must be truncated, and its copy does not fit: "+
+					"raise ha.rollbackKeep, or make room in rollback/. "+
+					"Set allowDataLoss only if these bytes may be lost",
 				p.RollbackFrom, own.End))
 		case full:
 			kept = false
 		case err != nil:
-			return fmt.Errorf("keep what is truncated: %w", err)
+			return fmt.Errorf("copy the bytes to be truncated to rollback/: %w", err)
 		}
 	}
 	if p.Reset {
@@ -211,8 +224,10 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	return m.callActor(ctx, linkStarted{p.NextLineage, a.PathToMaster})
 }
 
-// checkNoDelayedMessageLost returns errFullResync if a truncation would make a message wait again that this node has
-// removed, and that the upstream may still have. As the next master, this node would never deliver that message.
+// checkNoDelayedMessageLost returns errFullResync if a truncation to the offset to would lose a delayed message. That
+// happens if the truncation undoes the delivery of a message whose file this node has already removed. If this node
+// became the master, it could never deliver that message again. The check is skipped unless the upstream has older
+// files than this node.
 func (m *Manager) checkNoDelayedMessageLost(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
@@ -226,7 +241,8 @@ func (m *Manager) checkNoDelayedMessageLost(to, upstreamFirst int64) error {
 	return errFullResync
 }
 
-// bytesDroppedForGood returns how much of the log a truncation or a reset removes for good: all but what was kept.
+// bytesDroppedForGood returns how many bytes a truncation or a reset removes without a copy. kept says whether the
+// diverging bytes were copied to rollback/.
 func bytesDroppedForGood(own epoch.SlaveState, p epoch.FollowPlan, kept bool) int64 {
 	from := own.FirstOffset
 	if p.Truncate {
@@ -238,7 +254,8 @@ func bytesDroppedForGood(own epoch.SlaveState, p epoch.FollowPlan, kept bool) in
 	return own.End - from
 }
 
-// compareLogs finds by checksums how far this log and the log at addr are equal.
+// compareLogs uses checksums to find the offset up to which the local log and the log at addr are equal. If they have
+// no record in common, it returns an error, or epoch.NothingEqual with AllowDataLoss.
 func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPlan) (int64, error) {
 	m.slog.Info("comparing logs", "upstream", addr, "from", p.CompareFrom, "to", p.CompareTo)
 	equal, err := m.checksummer.findDivergence(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
@@ -253,7 +270,7 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 	if equal == p.CompareTo {
 		return equal, nil
 	}
-	// Records that differ have leading bytes in common: the logs diverge where the record begins.
+	// Two different records can begin with the same bytes, so go back to the start of the record.
 	if equal, err = m.log.RecordStart(equal); err != nil {
 		return 0, err
 	}
@@ -261,8 +278,9 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 		return equal, nil
 	}
 	if !m.opts.AllowDataLoss {
-		return 0, linkRefusal(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
-			"Start in an empty folder; only where what is here may go, set allowDataLoss")
+		return 0, linkRefusal(epoch.ReasonUnrelated,
+			"the logs have no record in common: this folder belongs to another log. "+
+				"Start the node in an empty folder, or set allowDataLoss if its messages may be lost")
 	}
 	return epoch.NothingEqual, nil
 }
@@ -282,7 +300,8 @@ func (m *Manager) truncateOrResetLog(p epoch.FollowPlan) error {
 	return nil
 }
 
-// receiveStream receives until the link ends, by whichever side, and returns why.
+// receiveStream receives the upstream's log until either side ends the link, and returns the reason. If copying is
+// true, it ends with errCopied once the local log has reached the end that the upstream reported in the handshake.
 func (m *Manager) receiveStream(
 	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.FollowPlan, copying bool,
 	steps *linkTrace,
@@ -315,7 +334,8 @@ func (m *Manager) receiveStream(
 		m.watchLinkStall, traceCatchUp)
 }
 
-// pullStreamWithTasks receives the stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
+// pullStreamWithTasks receives the stream until it fails or ctx ends. Meanwhile it runs each function of beside in its
+// own goroutine. It cancels and awaits these functions before it returns.
 func (m *Manager) pullStreamWithTasks(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -331,7 +351,9 @@ func (m *Manager) pullStreamWithTasks(ctx context.Context, args replication.Stre
 	return err
 }
 
-// readControlStream passes an upstream's later answers to progress, and returns why the control stream has ended.
+// readControlStream reads the answers that the upstream sends on the Follow stream after the handshake. It advances
+// learned to the offset up to which consumers may read, and passes each answer to progress. It returns the reason why
+// the stream has ended.
 func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
 	for {
 		a, err := fs.Recv()
@@ -354,8 +376,9 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 	}
 }
 
-// requiredAcksSaver returns a function that saves each change of the upstream's RequiredAcks. known is the saved value.
-// On a full disk, the function tries again every second.
+// requiredAcksSaver returns a function that saves the group's required number of slaves whenever an answer of the
+// upstream reports a new one. known is the value that is already saved. If saving fails, for example on a full disk,
+// the function tries again at most once a second.
 func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAcks) func(epoch.FollowAnswer) {
 	var failed time.Time
 	return func(a epoch.FollowAnswer) {
@@ -384,7 +407,8 @@ func (m *Manager) watchLinkStall(ctx context.Context) {
 		end := m.log.End()
 		m.updateUpstream(func(up *UpstreamLink) {
 			if end == last && end < up.End {
-				up.State, up.Reason, up.Remedy = replication.LinkStalled, "STALLED", "look at the network and at the upstream's Status; the link begins again by itself when it breaks"
+				up.State, up.Reason, up.Remedy = replication.LinkStalled, "STALLED",
+					"check the network and the upstream's status; a broken link reconnects automatically"
 			} else {
 				up.State, up.Reason, up.Remedy = replication.LinkCatchingUp, "", ""
 			}

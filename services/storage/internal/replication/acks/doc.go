@@ -1,13 +1,15 @@
-// Package acks counts which slaves have which offset of the log. Its Tracker is where
-// RocketMQ has GroupTransferService, push2SlaveMaxOffset and the scan over HAConnections.
+// Package acks tracks how far each slave has confirmed the commit log, so that a put can wait for a number of slaves.
+// Its Tracker replaces RocketMQ's GroupTransferService, push2SlaveMaxOffset and the scan over all HAConnections.
 //
 //	Report(member, offset) ─▶ per member: ack ─▶ best per slave, sorted ─▶ Acked(1) >= Acked(2) >= ... ~> waiters
 //
-// A member is one session; several members with one Key are one slave and count once, with the best of their reports. What a
-// member reported goes when it leaves. Marks only grow, so what k slaves have confirmed at one moment stays confirmed.
+// A Member is one session of a slave. Members with the same Key are the same slave, which counts once, with the highest
+// of their reports. When a member leaves, its report no longer counts. Acked(k) is a watermark and never decreases, so
+// an offset that k slaves have confirmed at the same time stays confirmed.
 //
-// An epoch lasts from Open to Shut and has marks of its own. Shut closes them, and waiters get its reason. Reports below the
-// start of the epoch confirm nothing.
+// An epoch is one period as the master. It lasts from Open to Shut, and has its own watermarks. Shut closes them, and
+// the callers that wait on them get the reason as their error. Reports below the offset at which the epoch began
+// confirm nothing.
 //
-// What this package does not do: it does not judge whether a report is legal, and knows no connection and no timer.
+// What this package does not do: it does not validate reports, and has neither connections nor timers.
 package acks
