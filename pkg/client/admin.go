@@ -14,16 +14,17 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Admin looks after one node. All methods may be called concurrently.
+// Admin inspects and manages one storage node. It never moves to another node. All methods may be called concurrently.
 type Admin struct {
 	c *Client
 	n *nodes.Node
 }
 
-// Checksums are the CRC-32C of consecutive stretches of a log.
+// Checksums holds one CRC-32C for each consecutive block of a range of the commit log. Admin.Checksum returns it.
 type Checksums = storagev1.ChecksumResponse
 
-// Admin returns the admin of the node at address, which need not be one of the client's own; "" is the first of these.
+// Admin returns an Admin for the node at address, which need not be among Options.Addresses. An empty address selects
+// the first of Options.Addresses.
 func (c *Client) Admin(address string) (*Admin, error) {
 	address = cmp.Or(address, c.nodes.Addresses()[0])
 	if err := nodes.CheckAddress(address); err != nil {
@@ -39,7 +40,7 @@ func (c *Client) Admin(address string) (*Admin, error) {
 // Address returns the node's address.
 func (a *Admin) Address() string { return a.n.Addr }
 
-// Status returns what the node reports about itself.
+// Status returns what the node reports about itself, such as its role, its log offsets and its replication links.
 func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -50,7 +51,7 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	return st, nodes.Explain(err, a.n.Addr)
 }
 
-// Clock returns the time at the node. That is the zero time if the node runs release 5 or an earlier one.
+// Clock returns the current time on the node's clock. It returns the zero time if the node runs version 0.5.0 or older.
 func (a *Admin) Clock(ctx context.Context) (time.Time, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -61,8 +62,8 @@ func (a *Admin) Clock(ctx context.Context) (time.Time, error) {
 	return st.GetClock().AsTime(), nil
 }
 
-// WatchStatus calls f with the status now and then every interval (100 ms to 1 h; 0: 1 s), until f returns an error, ctx ends
-// or the stream breaks.
+// WatchStatus calls f with the node's status at once, and again after every interval. The interval must be between 100
+// ms and 1 h, and 0 means 1 s. WatchStatus returns when f returns an error, ctx ends or the stream breaks.
 func (a *Admin) WatchStatus(ctx context.Context, interval time.Duration, f func(*NodeStatus) error) error {
 	req := &storagev1.WatchStatusRequest{}
 	if interval > 0 {
@@ -79,8 +80,9 @@ func (a *Admin) WatchStatus(ctx context.Context, interval time.Duration, f func(
 	return errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the storage ended the stream").With("address", a.n.Addr)
 }
 
-// Checksum sums [from, to) of the node's log in stretches of that size (4 KiB to 64 MiB; 0: 1 MiB); to 0 is the log's end. The
-// answer may end before to.
+// Checksum divides the bytes [from, to) of the node's commit log into blocks of stretch bytes, and returns a checksum
+// for each block. If to is 0, the range ends at the end of the log. stretch must be between 4 KiB and 64 MiB, and 0
+// means 1 MiB. The answer may cover only the first part of the range.
 func (a *Admin) Checksum(ctx context.Context, from, to, stretch int64) (*Checksums, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -88,7 +90,8 @@ func (a *Admin) Checksum(ctx context.Context, from, to, stretch int64) (*Checksu
 	return resp, nodes.Explain(err, a.n.Addr)
 }
 
-// Range writes the raw bytes [from, to) of the node's log to w and returns how many; to 0 is the log's end at the call.
+// Range copies the raw bytes [from, to) of the node's commit log to w, and returns the number of bytes written. If to
+// is 0, the range ends where the log ends at the time of the call.
 func (a *Admin) Range(ctx context.Context, from, to int64, w io.Writer) (written int64, err error) {
 	req := &storagev1.RangeRequest{FromOffset: from, ToOffset: to}
 	write := func(resp *storagev1.RangeResponse) error {
@@ -109,7 +112,7 @@ func (a *Admin) Range(ctx context.Context, from, to int64, w io.Writer) (written
 	return written, err
 }
 
-// FlushNow flushes log and queues of the node and returns the flushed offset.
+// FlushNow flushes the node's commit log and queues to its disk. It returns the offset up to which the log is flushed.
 func (a *Admin) FlushNow(ctx context.Context) (int64, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -117,7 +120,8 @@ func (a *Admin) FlushNow(ctx context.Context) (int64, error) {
 	return resp.GetFlushedOffset(), nodes.Explain(err, a.n.Addr)
 }
 
-// ListQueues lists the node's queues of a topic, or all for "".
+// ListQueues lists the queues that a topic has on this node. If topic is empty, it lists the queues of all topics
+// except lite topics.
 func (a *Admin) ListQueues(ctx context.Context, topic string) ([]*Queue, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -125,12 +129,14 @@ func (a *Admin) ListQueues(ctx context.Context, topic string) ([]*Queue, error) 
 	return qs, nodes.Explain(err, a.n.Addr)
 }
 
-// Scrub checks the node's log and queues while they are in use and calls f with everything that the node reports, the summary last.
+// Scrub checks the commit log and the queues of the running node for damage. It calls f with each report that the node
+// sends. The last report is the summary.
 func (a *Admin) Scrub(ctx context.Context, req *storagev1.ScrubRequest, f func(*storagev1.ScrubResponse) error) error {
 	return a.n.Scrub(ctx, req, f)
 }
 
-// Repair replaces what is damaged by another node's bytes; f as in Scrub.
+// Repair replaces damaged parts of the node's commit log with the bytes of the node that req.Source names. It calls f
+// with each report that the node sends.
 func (a *Admin) Repair(ctx context.Context, req *storagev1.RepairRequest, f func(*storagev1.RepairResponse) error) error {
 	return a.n.Repair(ctx, req, f)
 }

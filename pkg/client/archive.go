@@ -8,19 +8,19 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// ErrArchiveUnavailable says that a read needs the archive, which has not answered in time. The node itself is fine,
-// and the call can be repeated.
+// ErrArchiveUnavailable means that a read needs archived messages, and the archive has not answered in time. The node
+// itself is healthy, and the call can be repeated.
 var ErrArchiveUnavailable = errdefs.New(errdefs.Unavailable, "ARCHIVE_UNAVAILABLE", "the archive has not answered")
 
-// Oldest returns the first offset of a queue that can be read, from the log or the archive. It is 0 while the node does
-// not know where its archive begins.
+// Oldest returns the offset of the oldest readable message of a queue, whether that message is in the commit log or in
+// the archive. It returns 0 while the node does not know yet where its archive begins.
 func Oldest(q *Queue) int64 { return q.GetMinQueueOffset() - q.GetArchived() }
 
-// GivenUpPast says which archived messages a broker group gives up.
+// GivenUpPast is the result of Admin.GiveUpArchivedPast. It says how many bytes of the archived log are given up.
 type GivenUpPast = storagev1.GiveUpArchivedPastResponse
 
-// GiveUpArchivedPast has a master give up the archived messages that it cannot find, so that their consumers skip
-// them. With dryRun it only says which these are.
+// GiveUpArchivedPast tells the master to give up the archived messages that it cannot find, so that consumers skip them
+// instead of waiting for them. With dryRun, it changes nothing and only reports what would be given up.
 func (a *Admin) GiveUpArchivedPast(ctx context.Context, dryRun bool) (*GivenUpPast, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()

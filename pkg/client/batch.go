@@ -18,11 +18,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
-// PutBatch stores messages of one topic and queue, all or none, side by side in one log file. One result a
-// message, in order. A message that the master knows as a repeat keeps its place.
+// PutBatch stores messages that all have the same topic and queue. It stores either all of them or none, next to each
+// other in one log file. It returns one result for each message, in the order of ms. If the master recognizes a message
+// as a duplicate, that message is not stored again, and its result describes the first copy.
 //
-// A batch may have as many messages as one of RocketMQ: 190,650 with the default maxMessageSize. More than 4,096 must
-// have the same BornHost and ReconsumeTimes, and need a master that is newer than release 4.
+// A batch may have as many messages as in RocketMQ, which is 190,650 with the default maxMessageSize. In a batch of
+// more than 4,096 messages, all must have the same BornHost and ReconsumeTimes, and the master must run version 0.5.0
+// or later.
 func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, error) {
 	if len(ms) == 0 {
 		return nil, errdefs.Invalid("messages", "is empty")
@@ -41,17 +43,19 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 	return b.results, nil
 }
 
-// batch is one call of PutBatch.
+// batch holds the state of one call of PutBatch across its tries.
 type batch struct {
 	p        *Producer
 	messages []*Message
-	packed   *storagev1.PackedMessages // nil: the messages go as a list, which every release takes
-	began    time.Time
-	results  []*Result
+	// packed is the compact encoding of messages. If it is nil, they are sent as a plain list, which storages of all
+	// versions accept.
+	packed  *storagev1.PackedMessages
+	began   time.Time
+	results []*Result
 }
 
-// prepare gives the batch the form in which it goes out. The messages of a large one get their UNIQ_KEY and their
-// trace from the storage, as the request has no room for these.
+// prepare makes the batch ready to be sent. It prepares the messages of a small batch one by one, and packs a large
+// batch. A packed request has no room for a UNIQ_KEY and a trace context in each message, so the storage adds them.
 func (b *batch) prepare(ctx context.Context) (err error) {
 	if len(b.messages) <= packedbatch.MaxUnpacked {
 		b.messages = slices.Clone(b.messages)
@@ -74,7 +78,7 @@ func (b *batch) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// take keeps the results of an answer.
+// take saves the results of an answer. It fails unless there is one result for each message.
 func (b *batch) take(resp *storagev1.PutBatchResponse) error {
 	if b.results = resp.GetResults(); len(b.results) != len(b.messages) {
 		return errdefs.Newf(errdefs.Unknown, "", "%d results for %d messages", len(b.results), len(b.messages))
@@ -82,13 +86,16 @@ func (b *batch) take(resp *storagev1.PutBatchResponse) error {
 	return nil
 }
 
-// try is a call. A list that is too large for a request is packed, and sent again.
+// try sends the batch to n, and has the signature of the type call. If the plain list of messages is too large for one
+// request, try packs the messages and sends them again.
 func (b *batch) try(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error) {
-	opts = append(opts, grpc.MaxCallRecvMsgSize(math.MaxInt32)) // the size of the answer follows from the request
+	// The answer needs no size limit, because it has only one result for each message of the request.
+	opts = append(opts, grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	req := b.request(ctx, maybe)
 	resp, err := n.Msg.PutBatch(ctx, req, opts...)
 	if b.packed == nil && errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge {
-		if b.packed, _ = packedbatch.Pack(b.messages); b.packed != nil { // else the first error stands
+		// If the messages cannot be packed, the caller gets the error of the first request.
+		if b.packed, _ = packedbatch.Pack(b.messages); b.packed != nil {
 			resp, err = n.Msg.PutBatch(ctx, b.request(ctx, maybe), opts...)
 		}
 	}
@@ -101,7 +108,8 @@ func (b *batch) try(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc
 	return b.results[0].GetStatus(), nil
 }
 
-// request returns a new request for each try, as a storage in this process may still read an earlier one.
+// request builds the request for one try. Requests are not reused, because a storage in the same process may still be
+// reading the request of an earlier try.
 func (b *batch) request(ctx context.Context, maybe bool) *storagev1.PutBatchRequest {
 	req := &storagev1.PutBatchRequest{Acks: b.p.o.Acks, Timeout: b.p.timeout(), EarlyHeader: turn.From(ctx) != nil}
 	if b.packed != nil {

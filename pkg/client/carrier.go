@@ -16,14 +16,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
-// Carrier is for Tandem's proxy, which carries its puts to the master by itself. It shares the client's connections,
-// its search for the master, and its judgement of errors. Applications use a Producer.
+// Carrier is a low-level interface for Tandem's proxy, which sends and retries its puts with its own code. It gives the
+// proxy access to the client's connections, its search for the master, and its classification of errors. Applications
+// should use a Producer instead.
 type Carrier struct{ c *Client }
 
-// Carrier returns the client's Carrier.
+// Carrier returns the low-level interface through which Tandem's proxy uses this client.
 func (c *Client) Carrier() Carrier { return Carrier{c} }
 
-// Master returns the address of the node that is taken for the master. It asks no node.
+// Master returns the address of the node that the client currently believes to be the master. It does not check that
+// with any node.
 func (c Carrier) Master() (string, error) {
 	n, err := c.c.nodes.Guess()
 	if err != nil {
@@ -32,10 +34,11 @@ func (c Carrier) Master() (string, error) {
 	return n.Addr, nil
 }
 
-// SetMaster takes the node with that address for the master.
+// SetMaster makes the client treat the node at addr as the master from now on.
 func (c Carrier) SetMaster(addr string) { c.c.nodes.Moved(addr) }
 
-// Connection returns the connection to a node. Its calls end when the broker group goes on without that node.
+// Connection returns the connection to the node at addr. Calls on this connection fail as soon as the client finds that
+// the node is silent or cut off, and that another node is master.
 func (c Carrier) Connection(addr string) (grpc.ClientConnInterface, error) {
 	n, err := c.c.nodes.Get(addr)
 	if err != nil {
@@ -44,8 +47,9 @@ func (c Carrier) Connection(addr string) (grpc.ClientConnInterface, error) {
 	return n.Watch(), nil
 }
 
-// PutAt makes one call of Put or PutBatch at a node, and reports whether the request may have left this process. The
-// turn of ctx learns when the messages are in the log.
+// PutAt sends the messages to the node at addr with Put, or with PutBatch if isBatch is set. It does not retry after a
+// failure. left reports whether the request may have left this process. If ctx carries a turn.Turn, PutAt notifies it
+// as soon as the node has appended the messages, so that the next put to the queue can start.
 func (c Carrier) PutAt(
 	ctx context.Context, addr string, messages []*Message, isBatch bool,
 ) (results []*Result, left bool, err error) {
@@ -73,29 +77,32 @@ func (c Carrier) PutAt(
 	return b.results, attempt.HasLeft(&to), err
 }
 
-// TryFailure says what the error of one try means for a put.
+// TryFailure describes a failed try of a put. If neither Passes nor MayBeStored is set, the messages are not stored,
+// and another try would fail too.
 type TryFailure struct {
-	// Err is the error, with the node's address.
+	// Err is the error of the try, with the node's address added.
 	Err error
-	// Passes says that the messages are not stored, and that another try may succeed.
+	// Passes is true if the failure is temporary: the messages are not stored, and another try may succeed.
 	Passes bool
-	// MayBeStored says that the outcome is unknown.
+	// MayBeStored is true if the node may have stored the messages despite the error.
 	MayBeStored bool
 }
 
-// Judge explains the error of a try at a node. left says whether the request may have reached that node.
+// Judge classifies the error of a try at the node with the address addr. left says whether the request may have reached
+// that node, as PutAt reports it.
 func (Carrier) Judge(addr string, err error, left bool) TryFailure {
 	err = nodes.Explain(err, addr)
 	verdict := attempt.Judge(err, left)
 	return TryFailure{Err: err, Passes: verdict == attempt.TryAgain, MayBeStored: verdict == attempt.Unknown}
 }
 
-// StartSpan starts the span of a put, as a Producer does.
+// StartSpan starts the tracing span of a put, with the same name and attributes as a Producer uses.
 func (c Carrier) StartSpan(ctx context.Context, topic string, messages int) (context.Context, trace.Span) {
 	return c.c.spans.Start(ctx, topic, messages)
 }
 
-// EndSpan ends that span with the put's first message, and with its results or its error.
+// EndSpan ends a span that StartSpan has started. It records the id of the put's first message, and either that
+// message's result or err.
 func (Carrier) EndSpan(span trace.Span, first *Message, results []*Result, err error) {
 	var result *Result
 	if err == nil {
@@ -104,14 +111,16 @@ func (Carrier) EndSpan(span trace.Span, first *Message, results []*Result, err e
 	endPutSpan(span, first, result, err)
 }
 
-// Search looks for the master between the tries of one put. It is not for concurrent use.
+// Search looks for the master between the tries of one put that is sent through a Carrier. It is not safe for
+// concurrent use.
 type Search struct {
 	all   nodes.Storages
 	retry *nodes.Retry[*nodes.Node]
 }
 
-// Search begins a search. A patient one lasts until the deadline of ctx, and any other takes only a master that is
-// named or found at once.
+// Search returns a new Search for one put. If patient is true and ctx has a deadline, the search keeps looking for a
+// master until that deadline. Otherwise it never pauses, and succeeds only if an error names the master or the first
+// round of status requests finds it.
 func (c Carrier) Search(ctx context.Context, patient bool) Search {
 	limit := time.Duration(-1)
 	if deadline, ok := ctx.Deadline(); ok && patient {
@@ -122,7 +131,8 @@ func (c Carrier) Search(ctx context.Context, patient bool) Search {
 	return Search{c.c.nodes, r}
 }
 
-// Next returns nil when the next try may go to Carrier.Master, after a failure at the node with that address.
+// Next finds the master after a try at the address from has ended with failure. If Next returns nil, the caller sends
+// its next try to Carrier.Master. Otherwise the put fails with the returned error.
 func (s Search) Next(ctx context.Context, from string, failure error) error {
 	n, err := s.all.Get(from)
 	if err == nil {
@@ -131,8 +141,10 @@ func (s Search) Next(ctx context.Context, from string, failure error) error {
 	return err
 }
 
-// Waited notes for the trace that the put has waited for the search of another put. Both errors may be nil.
+// Waited records for the trace that this put has waited, from since until now, while another put searched for the
+// master. cause is the error that made the put wait, and failure is the error that ended the wait. Both may be nil.
 func (s Search) Waited(since time.Time, cause, failure error) { s.retry.Waited(since, cause, failure) }
 
-// End records the span of the search, if the put has waited and ctx has a recorded trace.
+// End adds a span for the time that the put has waited for a master to the trace of ctx. It does nothing if the put has
+// not waited, or if the trace is not recorded.
 func (s Search) End(ctx context.Context) { s.retry.TraceWait(ctx, nodes.WaitForMaster) }

@@ -10,19 +10,21 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Types of a change of the master.
+// These types describe a change of the master, and the data that such a change removes from a node's log.
 type (
-	// Promoted says what came of a Promote.
+	// Promoted is the result of Admin.Promote and Admin.Depose.
 	Promoted = storagev1.PromoteResponse
-	// Demoted says what came of a Demote.
+	// Demoted is the result of Admin.Demote.
 	Demoted = storagev1.DemoteResponse
-	// Rollback is a range that was truncated from a node's log and kept.
+	// Rollback describes a range of the commit log that a node has truncated in order to follow a new master. The node
+	// keeps a copy of the range in its folder rollback/.
 	Rollback = storagev1.Rollback
-	// RollbackGap is a part of one without a complete record.
+	// RollbackGap is a part of a Rollback that holds no complete record, and so cannot be read as a message.
 	RollbackGap = storagev1.RollbackGap
 )
 
-// FindMaster returns the address of the writable master among the client's addresses and the upstreams of the slaves there.
+// FindMaster returns the address of the master that currently accepts writes. It looks among the client's addresses,
+// and among the masters that the slaves at these addresses follow.
 func (c *Client) FindMaster(ctx context.Context) (string, error) {
 	n, err := c.nodes.WritableMaster(ctx)
 	if err != nil {
@@ -31,9 +33,13 @@ func (c *Client) FindMaster(ctx context.Context) (string, error) {
 	return n.Addr, nil
 }
 
-// Promote makes the node the writable master; give ctx half a minute. An error of reason NOT_PROMOTED or BEHIND_MASTER means that
-// nothing has changed, PROMOTION_HALF_WAY that puts are refused and the node goes on by itself. With force, what only other
-// nodes have can be lost; see PromoteRequest.
+// Promote makes the node the writable master. It can take a while, so give ctx a deadline of about 30 seconds.
+//
+// After an error with the reason NOT_PROMOTED or BEHIND_MASTER, nothing has changed. After PROMOTION_HALF_WAY, the
+// broker group refuses puts, and the node keeps trying to finish the promotion by itself.
+//
+// With force, the node is promoted even if other nodes have messages that it lacks, and those messages can be lost.
+// storagev1.PromoteRequest has the details.
 func (a *Admin) Promote(ctx context.Context, force bool) (*Promoted, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -41,7 +47,8 @@ func (a *Admin) Promote(ctx context.Context, force bool) (*Promoted, error) {
 	return resp, nodes.Explain(err, a.n.Addr)
 }
 
-// Demote makes the node a slave. No node is master then until a node is promoted.
+// Demote makes the node a slave. With automatic failover, another node takes over if one can. Without it, the broker
+// group has no master until you promote a node.
 func (a *Admin) Demote(ctx context.Context) (*Demoted, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -49,7 +56,8 @@ func (a *Admin) Demote(ctx context.Context) (*Demoted, error) {
 	return resp, nodes.Explain(err, a.n.Addr)
 }
 
-// Rollbacks lists the ranges that were truncated from the node's log and kept, by name.
+// Rollbacks lists the ranges that the node has truncated from its commit log and keeps a copy of. ReadRollback and
+// CopyRollback take the name of such a range.
 func (a *Admin) Rollbacks(ctx context.Context) ([]*Rollback, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -57,8 +65,8 @@ func (a *Admin) Rollbacks(ctx context.Context) ([]*Rollback, error) {
 	return resp.GetRollbacks(), nodes.Explain(err, a.n.Addr)
 }
 
-// ReadRollback calls message with each message of a kept range, in the order of the log, and gap, between them, with what is no
-// complete record, until one of them returns an error.
+// ReadRollback reads the truncated range with the given name in the order of the log. It calls message for each
+// message, and gap for each part that holds no complete record. It stops at the first error of either function.
 func (a *Admin) ReadRollback(ctx context.Context, name string, message func(*StoredMessage) error, gap func(*RollbackGap) error) error {
 	return a.readRollback(ctx, &storagev1.ReadRollbackRequest{Name: name}, func(resp *storagev1.ReadRollbackResponse) error {
 		gaps := resp.GetGaps()
@@ -82,7 +90,8 @@ func (a *Admin) ReadRollback(ctx context.Context, name string, message func(*Sto
 	})
 }
 
-// CopyRollback writes the raw bytes of a kept range to w and returns how many.
+// CopyRollback copies the raw bytes of the truncated range with the given name to w. It returns the number of bytes
+// written.
 func (a *Admin) CopyRollback(ctx context.Context, name string, w io.Writer) (written int64, err error) {
 	next := int64(-1)
 	err = a.readRollback(ctx, &storagev1.ReadRollbackRequest{Name: name, Raw: true}, func(resp *storagev1.ReadRollbackResponse) error {

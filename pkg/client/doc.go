@@ -1,59 +1,76 @@
-// Package client is the Go client of a Tandem storage. Producer puts messages, Reader reads and follows queues, Admin manages
-// nodes. In RocketMQ these are DefaultMQProducer, a pull consumer and DefaultMQAdminExt.
+// Package client is the Go client of Tandem's storage nodes. It connects directly to the nodes of one broker group,
+// which is a master and its slaves. A Producer sends messages, a Reader reads and follows queues, and an Admin manages
+// one node. In RocketMQ these are DefaultMQProducer, a pull consumer and DefaultMQAdminExt. Sending a message is called
+// a put.
 //
 //	c, err := client.Dial(ctx, client.Options{Addresses: []string{"10.0.0.1:10911", "10.0.0.2:10911"}})
 //	defer c.Close()
 //	result, err := c.Producer(client.ProducerOptions{}).Put(ctx, &client.Message{Topic: "orders", Body: body})
 //	err = client.Confirmed(result, err)
 //
-// # Where a message is
+// # Outcomes of a put
 //
 // A put has one of three outcomes:
 //
-//	(result, nil)            the storage answered; result.Status says where the bytes are. A status other than
-//	                         StatusOK is no error, until Confirmed makes one of it.
-//	(nil, ErrOutcomeUnknown) the request left, the answer did not come: the message may be stored.
-//	(nil, other error)       the message is not stored.
+//	(result, nil)            The storage has answered, and result.Status says whether and how safely the message
+//	                         is stored. Confirmed turns every status other than StatusOK into an error.
+//	(nil, ErrOutcomeUnknown) The request was sent, but no answer came. The message may be stored.
+//	(nil, other error)       The message is not stored.
 //
-// Only what is certainly not stored is sent again by itself; ProducerOptions.Resend extends that to unknown outcomes.
-// All tries then have one put id, by which the master stores the message once. To be safe from a repeat of your own too,
-// give the topic a window and the message the property DEDUP_KEY (deploy/docs/guides/deduplication.md).
+// By default, the client retries a put only if the message is certainly not stored. With ProducerOptions.Resend, it
+// also retries when the outcome is unknown. All tries then carry the same random put id, so the master recognizes a
+// duplicate and stores the message once. A put id does not cover your own second call of Put. To drop those duplicates
+// too, give the topic a deduplication window and the message the property DEDUP_KEY
+// (deploy/docs/guides/deduplication.md).
 //
-// # Many callers
+// # Concurrent puts
 //
-// Puts that are made at the same time share a stream by themselves: what a call by itself costs is most of a small
-// put. An only caller uses the stream too after 64 puts in a row that began at most 20 ms apart. Any other put that is
-// alone, and one of more than 16 KiB, with a turn, a sampled trace or gRPC metadata, is a call by itself. A stream goes
-// to one node and carries puts that wait for the same acks; a new topic holds up no other put. With less
-// time than the storage gives its slaves a put shares a stream whose wait for them is shorter: it ends up to an eighth
-// of the time earlier than the wait of a call by itself.
+// Concurrent calls of Producer.Put automatically share a gRPC stream, which avoids the cost of one gRPC call for each
+// message. A single caller uses the stream too, once it has made 64 puts in a row that began at most 20 ms apart. Each
+// stream goes to one node, and carries only puts that wait for the same number of slaves. A put to a new topic does not
+// delay the other puts on the stream.
 //
-// # The sender's stream
+// A put is sent as a separate gRPC call if its message is larger than 16 KiB or has the property WAIT, or if its
+// context carries a sampled trace, baggage or gRPC metadata.
 //
-// Sender gathers messages into requests of PutStream while the one before is on its way; answers are cumulative:
+// If the deadline of a put is too near for the storage's usual wait for slaves, the put uses a stream with a shorter
+// wait. That wait is rounded down by up to an eighth, so that puts with similar deadlines share a stream.
+//
+// # Sending in order without waiting
+//
+// A Sender sends messages in order over one PutStream call. While one request is on its way, the Sender gathers the
+// next messages into another request. One answer can cover several requests.
 //
 //	Send ──▶ [ waiting ][ sent, not answered ] ──▶ callbacks, in the order of Send
 //	           │    ▲            │
 //	  Run:     └────│───────────▶ PutStream of the writable master
 //	                └─ certainly not stored (or Resend): next stream, next master
 //
-// Waiting and sent messages together are bounded by MaxInFlight and MaxInFlightBytes; Send blocks while they are full.
+// MaxInFlight and MaxInFlightBytes limit the waiting and the unanswered messages together. Send blocks at these limits.
 //
-// # Which node
+// # Choice of the node
 //
-// Puts go to the writable master: the node that last accepted, the one that a NOT_MASTER error names, or the writable
-// master with the highest epoch among the addresses and their upstreams (FindMaster names it). Reads go to the first
-// address that answers; reads of old messages go to a slave that the master names. Admin speaks to exactly one node.
+// Puts go to the writable master, which is the master that currently accepts writes. The client first tries the node
+// that accepted its last put. If that node answers NOT_MASTER and names another node, the client goes there. Otherwise
+// it asks all its addresses, and the masters that the slaves among them follow. If several nodes claim to be master,
+// the client takes the one with the highest epoch, which is the newest. Client.FindMaster returns the master's address.
 //
-// A node whose puts and reads bring nothing for about a second is asked for its status. If it is silent or cut off
-// from a group with ha.failover, and another node is master, these calls end as if the connection had broken. Without
-// ha.failover, the other node must have a later epoch, and the client takes 5 to 10 seconds to follow it.
+// Reads go to the first address that answers. The master can redirect reads of old messages to a slave. An Admin always
+// calls the one node that it was made for.
 //
-// Messages, results and statuses are the generated types of tandem.storage.v1: their comments say what each field means.
+// If the puts and reads at a node make no progress for about a second, the client asks that node for its status. If the
+// node is silent or cut off from its broker group, and another node has become master, the client ends those calls as
+// if the connection had broken. Without automatic failover (ha.failover), the new master must have a later epoch than
+// the silent node, and the client takes 5 to 10 seconds to move to it.
 //
-// Packages below this one: config for topics, groups and offsets, consumer for consuming as a group, ledger for a ledger.
+// # Related packages
 //
-// What this package does not do: it keeps no consumer offsets (package consumer does), and compresses nothing. Outside
-// Run, Stream, a call of yours and gRPC itself, it starts goroutines only for shared streams, which end a second after
-// the last put, and to ask a silent node for its status.
+// Messages, results and statuses are aliases of the generated types of tandem.storage.v1, whose comments explain each
+// field. Among the subpackages, config manages topics, consumer groups and offsets, consumer consumes as a consumer
+// group, and ledger is the client of a ledger.
+//
+// What this package does not do: it keeps no consumer offsets (package consumer does), and it compresses nothing. It
+// runs background goroutines only for shared streams, which end a second after the last put, and for asking a silent
+// node for its status. Its other goroutines, apart from gRPC's own, belong to a call that you have made, such as Run or
+// Stream.
 package client

@@ -7,29 +7,36 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// Errors of this package; what a storage answers keeps its own class and reason.
+// These are the errors that the client itself reports. Test for them with errors.Is. An error that a storage sends is
+// passed on with the storage's own class and reason (see package errdefs).
 var (
-	// ErrClosed: the client or sender was closed.
+	// ErrClosed means that the Client or the Sender was closed.
 	ErrClosed = nodes.ErrClosed
-	// ErrOutcomeUnknown: the message was sent and no answer came; it may be stored or not.
+	// ErrOutcomeUnknown means that the message may or may not be stored. Either the request was sent and no answer
+	// came, or Confirmed has found that the slaves or the disk did not confirm the message.
 	ErrOutcomeUnknown = errdefs.New(errdefs.Unknown, "OUTCOME_UNKNOWN", "no answer came: the message may or may not be stored").
 				WithRemedy("look for it in its queue before sending it again, or set Resend, which stores it once")
-	// ErrUnreachable: no connection to the address, or it broke.
+	// ErrUnreachable means that the client could not connect to a node, or that the connection broke.
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "cannot reach the storage")
-	// ErrNoMaster: none of the nodes that answered is a writable master; nothing was sent.
+	// ErrNoMaster means that none of the nodes that answered is a master that accepts writes. The message is not
+	// stored.
 	ErrNoMaster = nodes.ErrNoMaster
-	// ErrTooLarge: a message is larger than Options.MaxMessage lets in.
+	// ErrTooLarge means that a message is larger than Options.MaxMessage allows.
 	ErrTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge, "the message is larger than this client takes").
 			WithRemedy("raise client.Options.MaxMessage (--max-message of tandemctl), or go on behind the message")
-	// ErrTransactionShared: a master of release 4 leaves a rollback to the next check. Later releases never say this.
+	// ErrTransactionShared means that the master has refused a rollback because a duplicate send shares the
+	// transaction. The next transaction check decides instead. Only a master of version 0.4.0 returns this error.
 	ErrTransactionShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED", "the transaction stays open")
-	// ErrTooManyLiteTopics: the broker group is at its limit, and the message would have begun a further lite topic.
+	// ErrTooManyLiteTopics means that the message would create a new lite topic, but the broker group already has as
+	// many lite topics as it allows.
 	ErrTooManyLiteTopics = errdefs.New(errdefs.ResourceExhausted, attempt.ReasonTooManyLiteTopics, "too many lite topics")
-	// ErrStalled: a stream that should speak was silent for longer than Options.Timeout.
+	// ErrStalled means that a storage sent nothing on a stream for longer than Options.Timeout, although an answer was
+	// due.
 	ErrStalled = errdefs.New(errdefs.DeadlineExceeded, attempt.ReasonStalled, "the storage fell silent in the middle of a stream")
 )
 
-// errTooLarge has the text of gRPC, which reports it when it is too late to tell which message of a stream it is.
+// errTooLarge is returned by Sender.Send for a message that does not fit into a request. gRPC would report the same
+// text, but only later, when it is no longer known which message of the stream was too large.
 var errTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge, "trying to send message larger than max").
 	WithRemedy("send a smaller message, or raise MaxMessage and the storage's maxMessageSize")
 

@@ -10,13 +10,14 @@ import (
 )
 
 type (
-	// Position names a message by its place in a queue.
+	// Position identifies a message by its topic, queue id and queue offset.
 	Position = storagev1.QueuePosition
-	// Head has id, tag and store time of a message.
+	// Head is a summary of a message without its body. It has the message's id, tag and store time.
 	Head = storagev1.MessageHead
 )
 
-// Heads returns one head for each position. Its store time is 0 where the node has no message there.
+// Heads returns the Head of the message at each position, in the order of positions. If the node has no message at a
+// position, or the caller may not read it, the StoreTimestamp of that Head is 0.
 func (r *Reader) Heads(ctx context.Context, positions []*Position) (heads []*Head, _ error) {
 	const most = 1024
 	for some := range slices.Chunk(positions, most) {
@@ -37,7 +38,8 @@ func (r *Reader) Heads(ctx context.Context, positions []*Position) (heads []*Hea
 	return heads, nil
 }
 
-// FindTopics returns the topics that have a message with an id, sorted. It fails as GetByKey does.
+// FindTopics returns the sorted names of the topics that contain a message with the given id. It uses the key index,
+// and so can fail for the same reasons as GetByKey.
 func (r *Reader) FindTopics(ctx context.Context, messageID string) (topics []string, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) error {
 		resp, err := n.Msg.FindTopics(ctx, &storagev1.FindTopicsRequest{MessageId: messageID})

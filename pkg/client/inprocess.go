@@ -7,13 +7,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 )
 
-// InProcess is a storage in the caller's process. Only the proxy of a broker has one.
+// InProcess is a storage that runs in the caller's process, and can be called without gRPC. Only the program broker,
+// which runs a proxy and a storage together, provides one.
 type InProcess interface {
-	// EndTransaction is the gRPC method of that name. After ctx has ended, the storage may still read the Ending.
+	// EndTransaction does what the gRPC method of the same name does. The storage may still read the Ending after the
+	// context has ended, so the caller must not change it.
 	EndTransaction(context.Context, *Ending) (*storagev1.EndTransactionResponse, error)
 }
 
-// endTransaction makes one call of EndTransaction, which stays in the process where it can.
+// endTransaction calls EndTransaction once at the node n. It bypasses gRPC if that node runs in this process.
 func (c *Client) endTransaction(ctx context.Context, n *nodes.Node, e *Ending) (err error) {
 	var local InProcess
 	if c.o.InProcess != nil {

@@ -8,9 +8,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// SetLiteTopic makes a message enter a lite topic of its topic, which must be set already and have the type LITE.
-// A lite topic is in order within one broker group, so send all its messages to the same one. The proxies use
-// the broker group in which Reader.Queues finds the queue rocketmq.LiteQueue.
+// SetLiteTopic addresses m to the lite topic with the given name. A lite topic is a lightweight queue below a parent
+// topic. m.Topic must already name that parent, which must have the type LITE.
+//
+// A lite topic keeps its order only within one broker group, so send all its messages to the same broker group.
+// Tandem's proxies choose the broker group that already has the lite topic. To find it, call Reader.Queues in each
+// broker group with the name that rocketmq.LiteQueue returns.
 func SetLiteTopic(m *Message, name string) error {
 	if err := rocketmq.CheckLiteTopic(name); err != nil {
 		return err
@@ -24,8 +27,9 @@ func SetLiteTopic(m *Message, name string) error {
 	return nil
 }
 
-// SetPriority gives a message a priority, and the queue for it in a topic of the type PRIORITY that has so many write
-// queues. A larger number is more urgent.
+// SetPriority sets the priority of m, and chooses the queue for that priority. A larger number is more urgent. The
+// topic must have the type PRIORITY, and writeQueues is its number of write queues. A priority above the highest queue
+// id uses the last queue.
 func SetPriority(m *Message, priority, writeQueues int32) error {
 	if priority < 0 {
 		return errdefs.Invalid("priority", "%d is negative", priority).WithRemedy("use 0 or more")

@@ -28,29 +28,32 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
-// ProducerOptions say how puts are made; the zero value is usable.
+// ProducerOptions configure a Producer and the Senders that it creates. The zero value is ready to use.
 type ProducerOptions struct {
-	// Acks is the number of slaves that must have a message before StatusOK; nil: the store's ha.required.
+	// Acks is the number of slaves that must have a message before the put gets StatusOK. If it is nil, the storage's
+	// setting ha.required applies.
 	Acks *int32
-	// SlaveTimeout is the longest wait for slaves; 0: the store's slaveTimeout. The wait also ends shortly before the
-	// deadline of the call.
+	// SlaveTimeout is the longest time that the master waits for these slaves. If it is 0, the storage's setting
+	// slaveTimeout applies. The wait also ends shortly before the deadline of the call.
 	SlaveTimeout time.Duration
-	// RetryFor bounds the time in which a message that is certainly not stored is tried again, over whatever keeps it: no
-	// connection, no writable master. 0: until the deadline of the call, for a Sender Options.Timeout without progress;
-	// negative: only a master that is named or found at once is tried.
+	// RetryFor limits how long a put is retried after temporary failures, such as a missing connection or a missing
+	// master. If it is 0, a put is retried until the deadline of the call, and a Sender retries until it has made no
+	// progress for Options.Timeout. If it is negative, the client never pauses to retry, and only moves to another
+	// master that it can find at once.
 	RetryFor time.Duration
-	// Resend also tries again when the outcome is unknown. The message is still stored once, unless the master is of
-	// release 3 or older; then both copies carry the same UNIQ_KEY.
+	// Resend makes the client also retry a put whose outcome is unknown. The master still stores the message only once.
+	// A master of version 0.3.0 or older may store it twice, and both copies then have the same message id (UNIQ_KEY).
 	Resend bool
-	// OnRetry is called with the error that keeps messages from being stored, and for how long they pause before the next try; may be nil.
-	// It is called by the goroutine of the put or of Run.
+	// OnRetry is called before each pause between tries, with the error that caused the retry and the length of the
+	// pause. It runs on the goroutine that called the Producer's method or Sender.Run. It may be nil.
 	OnRetry func(err error, pause time.Duration)
 
-	// MaxInFlight and MaxInFlightBytes bound the messages (and the bytes of their bodies) of a Sender that have no
-	// outcome yet; 0: 4,096 and 16 MiB.
+	// MaxInFlight limits how many messages of a Sender may be waiting for their outcome, and MaxInFlightBytes limits
+	// the total size of their bodies. The defaults are 4,096 messages and 16 MiB.
 	MaxInFlight      int
 	MaxInFlightBytes int
-	// MaxBatch and MaxBatchBytes bound one request of a Sender; 0: 256 messages and 256 KiB.
+	// MaxBatch and MaxBatchBytes limit how much a Sender puts into one request. The defaults are 256 messages and 256
+	// KiB.
 	MaxBatch      int
 	MaxBatchBytes int
 }
@@ -68,15 +71,17 @@ func (o ProducerOptions) withDefaults() ProducerOptions {
 	return o
 }
 
-// Producer puts messages. All methods may be called concurrently.
+// Producer sends messages to the master of the broker group, and follows that role when it moves to another node. All
+// methods may be called concurrently.
 type Producer struct {
 	c     *Client
 	o     ProducerOptions
 	waits nodes.Waits
-	id    string // names it in its half messages, so that it is asked about them
+	// id is stored in the half messages of this producer, so that the master asks it first about their transactions.
+	id string
 }
 
-// Producer returns a producer.
+// Producer returns a new Producer that uses the client's connections. It does not need to be closed.
 func (c *Client) Producer(o ProducerOptions) *Producer {
 	w := nodes.Waits{Timeout: max(0, o.SlaveTimeout)}
 	if o.Acks != nil {
@@ -85,7 +90,7 @@ func (c *Client) Producer(o ProducerOptions) *Producer {
 	return &Producer{c: c, o: o.withDefaults(), waits: w, id: newUniqKey()}
 }
 
-// timeout returns SlaveTimeout as the protos want it.
+// timeout returns SlaveTimeout as a protobuf duration, or nil if it is not set.
 func (p *Producer) timeout() *durationpb.Duration { return asDuration(p.o.SlaveTimeout) }
 
 func asDuration(d time.Duration) *durationpb.Duration {
@@ -95,7 +100,9 @@ func asDuration(d time.Duration) *durationpb.Duration {
 	return durationpb.New(d)
 }
 
-// Put stores one message; see the package comment for the three outcomes. Calls that are made at the same time share a stream.
+// Put sends one message and waits for the master's answer. A nil error does not mean that the message is stored, so
+// pass both return values to Confirmed. The package comment describes the three possible outcomes. Concurrent calls
+// automatically share a stream.
 func (p *Producer) Put(ctx context.Context, m *Message) (*Result, error) {
 	ctx, span := p.c.spans.Start(ctx, m.GetTopic(), 1)
 	m = p.prepare(ctx, m)
@@ -121,10 +128,12 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	return cmp.Or(shared, own), nil
 }
 
-// shareOrCall puts m over a shared stream and returns its result. Where that cannot be, it has alone carry the put out,
-// and returns no result.
+// shareOrCall tries to send m over a shared stream, and returns the result from that stream. If the put cannot use a
+// shared stream, or has to be retried, shareOrCall sends it with the function alone. It then returns a nil result,
+// because alone keeps the result itself.
 func (p *Producer) shareOrCall(ctx context.Context, m *Message, began time.Time, alone call) (*Result, error) {
-	if tracing.Recorded(ctx) || turn.From(ctx) != nil { // Only a call of its own has spans, and keeps a turn.
+	// A shared stream can neither record the spans of one put, nor keep the order that a turn.Turn demands.
+	if tracing.Recorded(ctx) || turn.From(ctx) != nil {
 		return nil, p.do(ctx, nil, alone)
 	}
 	n, err := p.c.nodes.Guess()
@@ -161,20 +170,23 @@ func (p *Producer) shareOrCall(ctx context.Context, m *Message, began time.Time,
 	return nil, p.do(ctx, lost, alone)
 }
 
-// call is one try of a put at a node. maybe says that an earlier try may be stored.
+// call makes one try of a put at the node n. maybe is true if an earlier try may have stored the message.
 type call func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error)
 
-// do carries a put out at the master, found again as often as the options allow while the message is certainly not stored
-// or Resend is set. lost says why it is not known what became of an earlier try; nil: there was none. Each try keeps
-// the turn that ctx has.
+// do runs try at the master. After a temporary failure, it looks for the master and tries again, for as long as the
+// options allow. It retries a put with an unknown outcome only if Resend is set.
+//
+// lost is the error of an earlier try on a shared stream whose outcome is unknown, or nil if there was no such try. If
+// ctx carries a turn.Turn, no try overtakes the earlier puts to the same queue.
 func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	ctx, cancel := p.c.bounded(ctx)
 	defer cancel()
-	deadline, _ := ctx.Deadline() // bounded gave it one
+	deadline, _ := ctx.Deadline()
 	r := p.newRetry(time.Until(deadline))
 	defer r.TraceWait(ctx, nodes.WaitForMaster)
 	t := turn.From(ctx)
-	maybe := lost != nil // an earlier try may have stored it
+	// maybe is true once any try may have stored the message.
+	maybe := lost != nil
 	n, err := p.masterInTurn(ctx, r, t)
 	if maybe && err == nil {
 		n, err = nextInTurn(ctx, r, t, n, lost)
@@ -205,7 +217,7 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		if v == attempt.NotStored || v == attempt.Unknown && !p.o.Resend {
 			break
 		}
-		// The first put of a line searches for the master, and the others wait for that.
+		// Among the ordered puts to one queue, only the first searches for the master. The others wait for its result.
 		failed := time.Now()
 		ended := t.AwaitOrMove(ctx, nil)
 		r.Waited(failed, err, ended)
@@ -220,14 +232,16 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	return err
 }
 
-// masterInTurn returns the node that is taken for the master, when the put may leave for it by a call of its own.
+// masterInTurn returns the node that the client believes to be the master. If the put has a turn t, masterInTurn first
+// waits until a separate call to that node can no longer overtake the previous put to the queue.
 func (p *Producer) masterInTurn(
 	ctx context.Context, r *nodes.Retry[*nodes.Node], t *turn.Turn,
 ) (_ *nodes.Node, failure error) {
 	if t != nil && tracing.Recorded(ctx) {
 		began, master := time.Now(), p.c.nodes.Chosen()
 		defer func() {
-			if failure != nil || p.c.nodes.Chosen() != master { // An earlier put of the line has searched for the master.
+			// If the master has changed or the wait has failed, the trace shows the wait as a search for the master.
+			if failure != nil || p.c.nodes.Chosen() != master {
 				r.Waited(began, nil, failure)
 			}
 		}()
@@ -237,7 +251,8 @@ func (p *Producer) masterInTurn(
 		if err != nil || t == nil || n.Addr == awaited {
 			return n, err
 		}
-		awaited = n.Addr // another master may be found during the wait
+		// The master may change during the wait, so the loop checks the address again afterwards.
+		awaited = n.Addr
 		t.To(awaited)
 		if err := t.AwaitOrMove(ctx, nil); errors.Is(err, turn.ErrMoved) {
 			awaited = ""
@@ -247,7 +262,8 @@ func (p *Producer) masterInTurn(
 	}
 }
 
-// nextInTurn returns the node for the next try after a failure at from, when the put may leave for it.
+// nextInTurn returns the node for the next try after a failure at the node from. It first waits until that try can no
+// longer overtake the previous put to the queue.
 func nextInTurn(
 	ctx context.Context, r *nodes.Retry[*nodes.Node], t *turn.Turn, from *nodes.Node, failure error,
 ) (*nodes.Node, error) {
@@ -261,10 +277,10 @@ func nextInTurn(
 	return n, nil
 }
 
-// endedEarly returns the error of a context in the form of gRPC.
+// endedEarly converts the error of a context into the error that a gRPC call with that context would return.
 func endedEarly(err error) error { return grpcx.FromStatus(grpcstatus.FromContextError(err).Err()) }
 
-// newRetry returns a retry that ends with RetryFor, else after limit.
+// newRetry returns a Retry that gives up after RetryFor, or after limit if RetryFor is 0.
 func (p *Producer) newRetry(limit time.Duration) *nodes.Retry[*nodes.Node] {
 	if p.o.RetryFor != 0 {
 		limit = p.o.RetryFor
@@ -274,8 +290,9 @@ func (p *Producer) newRetry(limit time.Duration) *nodes.Retry[*nodes.Node] {
 	return r
 }
 
-// tryOf returns a prepared message for one try of a put that began at that time. maybe says that an earlier one may be
-// stored. The caller may have made that try itself, and then the message says so.
+// tryOf returns the message to send in one try of a put that started at the time began. If an earlier try may have
+// stored the message, it returns a copy with the field Repeat, which tells the master how far back to look for a
+// duplicate. That is the case if maybe is true, or if the caller has set m.Repeat after a try of its own.
 func tryOf(m *Message, began time.Time, maybe bool) *Message {
 	given := m.GetRepeat()
 	if !maybe && given == nil {
@@ -289,8 +306,11 @@ func tryOf(m *Message, began time.Time, maybe bool) *Message {
 	return m
 }
 
-// prepare returns the message as it goes out: with the trace of ctx, a UNIQ_KEY and a put id where it may be sent twice,
-// and its sender where it is a half message. The caller's message is not changed.
+// prepare returns m with the fields that the client adds before sending. It copies m if necessary, and never changes
+// the caller's message. It adds:
+//   - the trace context of ctx, if the properties have room for it;
+//   - a UNIQ_KEY and a put id, if Resend is set and m lacks them;
+//   - the producer's id, if m is a half message that names no producer yet.
 func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 	traced := tracing.InTrace(ctx) && sizeOf(m)-len(m.GetBody()) <= record.MaxTracedProperties
 	keyed := p.o.Resend && m.GetProperties()[record.PropertyUniqueKey] == ""
@@ -317,7 +337,7 @@ func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 	return m
 }
 
-// editable returns a copy of m with properties of its own; body and keys are shared.
+// editable returns a copy of m whose properties can be changed without affecting m. The body and the keys stay shared.
 func editable(m *Message) *Message {
 	props := make(map[string]string, len(m.GetProperties())+2)
 	maps.Copy(props, m.GetProperties())
@@ -326,7 +346,7 @@ func editable(m *Message) *Message {
 	return m
 }
 
-// shallow returns a copy of m that shares everything with it.
+// shallow returns a shallow copy of m, which shares the body, the keys and the properties with m.
 func shallow(m *Message) *Message {
 	if m == nil {
 		return &Message{}
@@ -339,9 +359,9 @@ func shallow(m *Message) *Message {
 	}
 }
 
-// newUniqKey returns 32 upper-case hex digits, the form of RocketMQ's client ids.
+// newUniqKey returns a random id of 32 upper-case hex digits, like the message ids that RocketMQ's clients create.
 func newUniqKey() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails; crypto/rand ends the process instead
+	_, _ = rand.Read(b[:]) // crypto/rand never returns an error. It ends the process instead.
 	return strings.ToUpper(hex.EncodeToString(b[:]))
 }

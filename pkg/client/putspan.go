@@ -14,14 +14,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
-// putSpans starts the spans of puts, named and attributed as OpenTelemetry's conventions for messaging ask.
-// All methods may be called concurrently.
+// putSpans starts the tracing spans of puts. Their names and attributes follow OpenTelemetry's conventions for
+// messaging. All methods may be called concurrently.
 type putSpans struct {
 	tracer trace.Tracer
-	last   atomic.Pointer[spanKind] // what was started last is mostly started next
+	// last caches the name and the options of the latest span, because the next put usually needs the same ones.
+	last atomic.Pointer[spanKind]
 }
 
-// spanKind is what spans of equal puts have in common.
+// spanKind holds the span name and options for all puts with the same topic and the same number of messages.
 type spanKind struct {
 	topic    string
 	messages int
@@ -31,7 +32,7 @@ type spanKind struct {
 
 func newPutSpans(t trace.Tracer) *putSpans { return &putSpans{tracer: t} }
 
-// Start starts the span of a put of that many messages to a topic.
+// Start starts the span of a put that sends the given number of messages to topic.
 func (m *putSpans) Start(ctx context.Context, topic string, messages int) (context.Context, trace.Span) {
 	k := m.last.Load()
 	if k == nil || k.topic != topic || k.messages != messages {
@@ -52,7 +53,8 @@ func (m *putSpans) Start(ctx context.Context, topic string, messages int) (conte
 	return m.tracer.Start(ctx, k.name, k.options...)
 }
 
-// endPutSpan ends a span with what became of the put of m, which of a batch is the first message.
+// endPutSpan records the result or the error of a put in its span, and ends the span. For a batch, m and r belong to
+// the first message.
 func endPutSpan(span trace.Span, m *Message, r *Result, err error) {
 	if span.IsRecording() {
 		if id := cmp.Or(r.GetMessageId(), m.GetProperties()[record.PropertyUniqueKey]); id != "" {

@@ -16,28 +16,31 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// Reader reads messages from the first address that answers, master or slave, and stays with it. Get and Tail read
-// old messages from a slave among the addresses when the master asks for that. All methods may be called concurrently.
+// Reader reads messages from a broker group. It uses the first address that answers, whether that node is the master or
+// a slave, and stays with that node until it fails. The master can redirect Get and Tail to a slave among the client's
+// addresses for old messages. All methods may be called concurrently.
 type Reader struct {
 	c       *Client
 	detours *nodes.Detours
 
-	mu  sync.Mutex
-	now int // index of the address that answered last
+	mu sync.Mutex
+	// now is the index in Options.Addresses of the node that reads go to. mu guards it.
+	now int
 }
 
-// Reader returns a reader.
+// Reader returns a new Reader that uses the client's connections. It does not need to be closed.
 func (c *Client) Reader() *Reader {
 	return &Reader{c: c, detours: nodes.NewDetours(c.nodes)}
 }
 
-// GetRequest says what to read; the comments of the proto say what zero values mean.
+// GetRequest names the queue and the queue offset that Reader.Get reads from. The generated type documents the defaults
+// of its fields.
 type GetRequest = storagev1.GetRequest
 
-// GetResponse is what was read and where to go on.
+// GetResponse holds the messages that Reader.Get has read, and the queue offset at which to continue.
 type GetResponse = storagev1.GetResponse
 
-// Get reads messages of a queue from a queue offset. It does not wait for new ones.
+// Get reads messages from one queue, starting at req.QueueOffset. It does not wait for new messages.
 func (r *Reader) Get(ctx context.Context, req *GetRequest) (resp *GetResponse, err error) {
 	ctx, cancel := r.c.bounded(ctx)
 	defer cancel()
@@ -52,7 +55,7 @@ func (r *Reader) Get(ctx context.Context, req *GetRequest) (resp *GetResponse, e
 	return resp, err
 }
 
-// GetByOffset reads the record that starts at an offset of the log.
+// GetByOffset reads the message whose record starts at the given byte offset of the commit log.
 func (r *Reader) GetByOffset(ctx context.Context, offset int64) (m *StoredMessage, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) error {
 		resp, err := n.Msg.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
@@ -62,14 +65,15 @@ func (r *Reader) GetByOffset(ctx context.Context, offset int64) (m *StoredMessag
 	return m, err
 }
 
-// GetByKeyRequest says what to search for; Topic and Key are required.
+// GetByKeyRequest says what Reader.GetByKey searches for. Topic and Key are required.
 type GetByKeyRequest = storagev1.GetByKeyRequest
 
-// GetByKeyResponse is what was found and where to go on.
+// GetByKeyResponse holds the messages that Reader.GetByKey has found, and the offset at which to continue the search.
 type GetByKeyResponse = storagev1.GetByKeyResponse
 
-// GetByKey finds messages of a topic by key or message id, newest first. A node that is still building its key index
-// is passed over; when all are, the error has the class Unavailable and the call can be repeated.
+// GetByKey finds the messages of a topic that have a given key or message id, newest first. It skips a node that is
+// still building its key index. If all nodes are still building theirs, the error has the class Unavailable, and the
+// call can be repeated later.
 func (r *Reader) GetByKey(ctx context.Context, req *GetByKeyRequest) (resp *GetByKeyResponse, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) (err error) {
 		resp, err = n.Msg.GetByKey(ctx, req)
@@ -78,7 +82,8 @@ func (r *Reader) GetByKey(ctx context.Context, req *GetByKeyRequest) (resp *GetB
 	return resp, err
 }
 
-// Queues lists the queues of a topic, or all for "", with first and next queue offset.
+// Queues lists the queues of a topic, each with its first and its next queue offset. If topic is empty, it lists the
+// queues of all topics except lite topics.
 func (r *Reader) Queues(ctx context.Context, topic string) (qs []*Queue, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) (err error) {
 		qs, err = n.Queues(ctx, topic)
@@ -87,7 +92,8 @@ func (r *Reader) Queues(ctx context.Context, topic string) (qs []*Queue, err err
 	return qs, err
 }
 
-// SearchOffset finds the first message of a queue that was stored at or after a time, milliseconds since 1970; else it is the next one.
+// SearchOffset returns the queue offset of the first message that was stored at or after storeTime, which is in
+// milliseconds since 1970. If there is no such message, it returns the offset that the queue's next message will get.
 func (r *Reader) SearchOffset(ctx context.Context, topic string, queueID int32, storeTime int64) (offset int64, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) error {
 		resp, err := n.Msg.SearchOffset(ctx, &storagev1.SearchOffsetRequest{Topic: topic, QueueId: queueID, StoreTimestamp: storeTime})
@@ -97,7 +103,8 @@ func (r *Reader) SearchOffset(ctx context.Context, topic string, queueID int32, 
 	return offset, err
 }
 
-// each calls f with one node after the other until one answers, be it with an error of its own.
+// each calls f with one node after the other, until f succeeds or fails with an error that another node would return
+// too. If no node is usable, each returns the errors of all nodes.
 func (r *Reader) each(ctx context.Context, f func(context.Context, *nodes.Node) error) error {
 	ctx, cancel := r.c.bounded(ctx)
 	defer cancel()
@@ -119,7 +126,7 @@ func (r *Reader) each(ctx context.Context, f func(context.Context, *nodes.Node) 
 	return all
 }
 
-// elsewhere reports whether another node may do better.
+// elsewhere reports whether a read that has failed with err may succeed at another node.
 func elsewhere(err error) bool {
 	return err != nil && (errdefs.ClassOf(err) == errdefs.Unavailable || errors.Is(err, ErrStalled) || nodes.IsWrongService(err))
 }
@@ -131,7 +138,7 @@ func (r *Reader) node() (*nodes.Node, error) {
 	return r.c.nodes.Get(addr)
 }
 
-// turn goes on to the next address, unless another call has done so.
+// turn moves the reader from the node from to the next address, unless a concurrent call has moved it already.
 func (r *Reader) turn(from *nodes.Node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,28 +147,35 @@ func (r *Reader) turn(from *nodes.Node) {
 	}
 }
 
-// TailOptions say what Tail follows.
+// TailOptions say which queue Reader.Tail follows, and where it starts.
 type TailOptions struct {
+	// Topic and QueueID name the queue.
 	Topic   string
 	QueueID int32
-	// From is the queue offset to begin with.
+	// From is the queue offset of the first message to read.
 	From int64
-	// Filter is a tag expression: empty or `*` for all, else tags joined by `||`.
+	// Filter selects messages by their tag. It is a list of tags joined by `||`. An empty filter or `*` selects all
+	// messages.
 	Filter string
-	// OnRetry is called with the reason why the stream broke and how long Tail pauses before the next; may be nil.
+	// OnRetry is called when the stream has broken, with the error and the pause before Tail opens the next stream. It
+	// may be nil.
 	OnRetry func(err error, pause time.Duration)
-	// OnSkip, where it is set, lets Tail go on when retention has removed the next messages on every node that answers.
-	// It is called with their queue offsets, [from, to).
+	// OnSkip is called when retention has removed the next messages from every node that answers. Tail then skips the
+	// queue offsets [from, to) and continues. If OnSkip is nil, Tail returns an error instead.
 	OnSkip func(from, to int64)
 }
 
-// Tail calls f with each message of a queue, old and new, and goes on over outages: a broken stream is made anew, on the next
-// address, from the message after the last one. What ends it:
-//   - f returns an error, or ctx ends: that is its result.
-//   - A node refuses: the request is wrong, the caller may not, a message is larger than this client takes, or the first
-//     one to answer says that the offset is outside of the queue, or later all addresses in turn do. See OnSkip.
-//   - No address could be reached in the first round. Once a node has taken the stream, be it that no message came, Tail goes on
-//     until one takes it again.
+// Tail calls f with each message of a queue, starting at o.From, and then waits for new messages. If the stream breaks,
+// Tail opens a new one at the next address, and continues after the last message that f has received.
+//
+// Tail returns only in these cases:
+//   - f returns an error, or ctx ends. Tail returns that error.
+//   - A node refuses the request because it is invalid or not permitted, or a message is larger than
+//     Options.MaxMessage.
+//   - The offset is outside of the queue, and OnSkip does not apply. At the start, one node's answer decides that.
+//     Later, all addresses must give that answer in a row, because a slave may only be lagging.
+//   - None of the addresses can be reached at the start. Once any node has accepted a stream, Tail retries without a
+//     time limit, even if no message has come yet.
 func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage) error) error {
 	t := &tail{r: r, o: o, f: f, next: o.From}
 	var first error // of all addresses, while none has answered
@@ -176,7 +190,7 @@ func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage)
 			return t.fErr
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err == nil: // back from a slave
+		case err == nil: // follow has finished reading from a slave.
 			try = 0
 			continue
 		case progress:
@@ -186,7 +200,8 @@ func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage)
 			if t.most == 1 && !progress {
 				return ErrTooLarge.Wrap(err).With("topic", o.Topic).With("queue_id", o.QueueID).With("queue_offset", t.next)
 			}
-			t.most = 1 // several together may be what is too large
+			// The answer may have been too large only because it held several messages, so ask for one at a time.
+			t.most = 1
 			continue
 		}
 		r.turn(n)
@@ -213,31 +228,42 @@ func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage)
 	}
 }
 
+// tail holds the state of one call of Tail across its streams.
 type tail struct {
-	r         *Reader
-	o         TailOptions
-	f         func(*StoredMessage) error
-	fErr      error
-	next      int64
-	most      int32 // messages an answer; 0: as many as the storage likes
-	connected bool  // a node has taken the stream once
-	outside   int   // addresses in a row that said OutOfRange, or are another service's
+	r *Reader
+	o TailOptions
+	f func(*StoredMessage) error
+	// fErr is the error that f has returned. It ends the call.
+	fErr error
+	// next is the queue offset of the next message for f.
+	next int64
+	// most limits the number of messages in one answer. If it is 0, the storage chooses.
+	most int32
+	// connected is true once any node has accepted a stream.
+	connected bool
+	// outside counts the addresses in a row that have answered OutOfRange, or at which no storage listens.
+	outside int
 
-	// The search for a node that still has a removed message.
-	missing int64 // its queue offset
-	asked   int   // addresses so far; 0: there is no search
-	lowest  int64 // first queue offset among them
+	// missing is the queue offset of a message that retention has removed from one node, and that the tail now looks
+	// for on the other nodes.
+	missing int64
+	// asked counts the addresses that were asked for that message. It is 0 while no search is in progress.
+	asked int
+	// lowest is the lowest queue offset that any of these nodes still has.
+	lowest int64
 }
 
-// skips reports whether to ask the next address at once, as one has removed the next message. Nodes remove files at
-// different times: only after a round of all does the tail move on, to the lowest first offset.
+// skips handles the case that retention has removed the next message from a node. It reports whether Tail should ask
+// the next address at once. Nodes remove their files at different times, so the tail skips messages only after it has
+// asked all addresses. It then continues at the lowest offset that any node still has.
 func (t *tail) skips(err error) bool {
 	if t.missing != t.next {
 		t.asked = 0
 	}
 	first := int64(0)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.OutOfRange && t.o.OnSkip != nil {
-		first, _ = strconv.ParseInt(e.Meta["min"], 10, 64) // without it nothing is skipped
+		// If the error does not name the queue's first offset, first stays 0 and no search begins.
+		first, _ = strconv.ParseInt(e.Meta["min"], 10, 64)
 	}
 	switch {
 	case first > t.next && (t.asked == 0 || first < t.lowest):
@@ -253,8 +279,8 @@ func (t *tail) skips(err error) bool {
 	return true
 }
 
-// mends reports whether a stream that broke with err is worth making anew. A replica that lags behind the one before says
-// OutOfRange: that is final only when all addresses say so in turn.
+// mends reports whether it is worth opening a new stream after one has broken with err. A slave that lags behind the
+// previous node answers OutOfRange, so that error is final only when all addresses have returned it in a row.
 func (t *tail) mends(err error) bool {
 	if errdefs.ClassOf(err) == errdefs.OutOfRange || nodes.IsWrongService(err) {
 		t.outside++
@@ -264,7 +290,9 @@ func (t *tail) mends(err error) bool {
 	return elsewhere(err) || !attempt.Answered(err) && !attempt.Refused(err)
 }
 
-// follow reads one stream to its end, or up to a hint and then from that slave; progress says whether a message came.
+// follow reads one stream from the node n until the stream ends or f fails. If the node redirects the reader to a
+// slave, follow closes the stream, reads from that slave, and then returns a nil error. progress reports whether f has
+// received a message.
 func (t *tail) follow(ctx context.Context, n *nodes.Node) (progress bool, err error) {
 	call, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -276,7 +304,8 @@ func (t *tail) follow(ctx context.Context, n *nodes.Node) (progress bool, err er
 	}
 	for {
 		resp, err := stream.Recv()
-		// That a stream was taken shows by its breaking where no message comes. That the first offset is outside is an answer of its own.
+		// A stream on an idle queue delivers nothing, so even a later error counts as proof that the node accepted it.
+		// The exceptions are an offset outside of the queue, and an address at which no storage listens.
 		said := grpcx.FromStatus(err)
 		t.connected = t.connected || errdefs.ClassOf(said) != errdefs.OutOfRange && !nodes.IsWrongService(said)
 		if errors.Is(err, io.EOF) {
@@ -297,11 +326,12 @@ func (t *tail) follow(ctx context.Context, n *nodes.Node) (progress bool, err er
 	}
 }
 
-// hand calls f with the messages of an answer until it fails, and reports whether there was one.
+// hand passes the messages of one answer to f, until f fails, and advances t.next. It reports whether f has received a
+// message.
 func (t *tail) hand(ms []*StoredMessage, next int64) (progress bool) {
 	for _, m := range ms {
 		if m.GetQueueOffset() < t.next {
-			continue // asked for nothing before it
+			continue // The tail is already past this message.
 		}
 		t.next, progress = m.GetQueueOffset()+1, true
 		if t.fErr = t.f(m); t.fErr != nil {
@@ -312,10 +342,11 @@ func (t *tail) hand(ms []*StoredMessage, next int64) (progress bool) {
 	return progress
 }
 
-// detourBatch is how many messages Tail asks a slave for.
+// detourBatch is the number of messages that Tail requests from a slave in one call.
 const detourBatch = 256
 
-// takeDetour reads from the slave for as long as that works.
+// takeDetour reads from the slave that the master has recommended, until the recommendation ends, the slave returns
+// nothing new, or f fails.
 func (t *tail) takeDetour(ctx context.Context, d nodes.Detour) {
 	for t.fErr == nil {
 		req := &GetRequest{

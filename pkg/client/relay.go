@@ -15,44 +15,53 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Relay takes the checks of transactions for producers that are not clients of the storage themselves, as a proxy's
-// are. Their half messages name them in the property TANDEM_PRODUCER. All methods may be called concurrently.
+// Relay is for Tandem's proxy. It receives the master's transaction checks on behalf of producers that are connected to
+// the proxy and not to the storage, and passes each check on to its producer. A half message names its producer in the
+// property TANDEM_PRODUCER. All methods may be called concurrently.
 type Relay struct {
-	// MarksAnswers says that the producers' answers reach the master with Ending.FromCheck. Only then are they asked
-	// about the transactions of another producer that is live. It is set before Run.
+	// MarksAnswers promises that the caller sets Ending.FromCheck whenever it forwards a producer's answer to a check.
+	// Without that promise, the master does not ask these producers about a transaction whose own producer is still
+	// connected. Set the field before you call Run.
 	MarksAnswers bool
 
-	p    *Producer
-	ask  func(id string, check *Check) bool
-	wake chan struct{} // tells the stream of a change
+	p   *Producer
+	ask func(id string, check *Check) bool
+	// wake tells the goroutine of Run that the producers have changed.
+	wake chan struct{}
 
-	mu       sync.Mutex
-	live     map[string][]string // groups by producer
-	possible map[string][]string // see SetPossible
-	changed  map[string]bool     // producers of which the master has old news; nil without a stream that tells it
+	mu sync.Mutex
+	// live maps the id of each connected producer to its producer groups.
+	live map[string][]string
+	// possible maps the id of a producer to the groups that SetPossible has given it.
+	possible map[string][]string
+	// changed holds the ids of the producers whose latest change has not been sent to the master yet. It is nil while
+	// no RelayChecks stream is open.
+	changed map[string]bool
 }
 
-// Relay returns a relay without producers. ask passes a check to a producer, which answers with EndTransaction, and
-// reports whether it has reached it. Other checks wait while ask runs.
+// Relay returns a new Relay that has no producers yet. The Relay calls ask for each check. ask must pass the check to
+// the producer with the given id, and report whether it has reached that producer. The producer answers later with
+// EndTransaction. Further checks wait while ask runs.
 func (p *Producer) Relay(ask func(id string, check *Check) bool) *Relay {
 	return &Relay{
 		p: p, ask: ask, wake: make(chan struct{}, 1), live: map[string][]string{}, possible: map[string][]string{},
 	}
 }
 
-// Set makes a producer live, or changes its groups. It is asked about its own transactions, and in turn about the
-// other transactions of its groups.
+// Set registers a connected producer, or replaces its producer groups. The master asks the producer about its own
+// transactions. It also asks it about other transactions of these groups, in rotation with their other producers.
 func (r *Relay) Set(id string, groups []string) {
 	r.change(id, func() { r.live[id] = slices.Clone(groups) })
 }
 
-// SetPossible names further groups of a live producer, for which it may have no checker. It is asked about their
-// transactions too, but a check that it does not answer does not bring a transaction closer to being given up.
+// SetPossible names further producer groups for which a registered producer may or may not be able to answer checks.
+// The master asks it about their transactions too. Such checks do not count towards transactionCheckMax, the number of
+// checks after which the master gives up a transaction.
 func (r *Relay) SetPossible(id string, groups []string) {
 	r.change(id, func() { r.possible[id] = slices.Clone(groups) })
 }
 
-// Remove says that a producer is no longer live.
+// Remove unregisters a producer, so that the master sends it no more checks.
 func (r *Relay) Remove(id string) {
 	r.change(id, func() {
 		delete(r.live, id)
@@ -73,7 +82,8 @@ func (r *Relay) change(id string, apply func()) {
 	}
 }
 
-// Run takes checks. It follows the master and ends as AnswerChecks does. Only one may run at a time.
+// Run receives checks and passes them to the producers. It reconnects when the master changes. It returns when ctx
+// ends, the client is closed or a node refuses the request. Only one call of Run may be active at a time.
 func (r *Relay) Run(ctx context.Context) error {
 	return r.p.atMaster(ctx, func(ctx context.Context, n *nodes.Node) error {
 		err := r.serve(ctx, n)
@@ -84,7 +94,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	}, func(error) {})
 }
 
-// serve reads one stream to its end.
+// serve opens one RelayChecks stream to the node n, and passes on its checks until the stream ends.
 func (r *Relay) serve(ctx context.Context, n *nodes.Node) error {
 	all, ctx := errgroup.WithContext(ctx)
 	stream, err := n.Delivery.RelayChecks(ctx)
@@ -114,7 +124,8 @@ func ended(err error) error {
 	return err
 }
 
-// tell sends all producers, and then changes and reports, until ctx ends.
+// tell writes to the stream until ctx ends. It first sends all registered producers. After that it sends each change of
+// the producers, and for each check a report of whether it has reached its producer.
 func (r *Relay) tell(ctx context.Context, stream storagev1.DeliveryService_RelayChecksClient, reports <-chan bool) {
 	defer func() {
 		r.mu.Lock()
@@ -123,7 +134,8 @@ func (r *Relay) tell(ctx context.Context, stream storagev1.DeliveryService_Relay
 	}()
 	for news := r.news(); ; {
 		for _, req := range news {
-			_ = stream.Send(req) // Recv says why not
+			// If Send fails, the Recv in serve returns the cause.
+			_ = stream.Send(req)
 		}
 		select {
 		case <-r.wake:
@@ -136,7 +148,8 @@ func (r *Relay) tell(ctx context.Context, stream storagev1.DeliveryService_Relay
 	}
 }
 
-// news returns what has changed since its last call for this stream; at the first, all producers.
+// news returns one request for each producer that has changed since the last call. The first call on a new stream
+// returns all registered producers.
 func (r *Relay) news() (news []*storagev1.RelayChecksRequest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

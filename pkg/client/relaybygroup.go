@@ -12,14 +12,16 @@ import (
 )
 
 const (
-	// maxGroupStreams leaves the puts half of the 4,096 streams of a connection.
+	// maxGroupStreams limits the streams for checks to half of the 4,096 streams of a connection, so that the other
+	// half stays free for puts.
 	maxGroupStreams = 2048
-	// idleGroup gets no checks, as a proxy's groups are topics. Its stream ends when the master changes.
+	// idleGroup is a producer group that never gets a check, because a proxy names its producer groups after topics.
+	// The relay always keeps a stream open for it, so that it notices a change of the master even without producers.
 	idleGroup = rocketmq.SystemPrefix + "RELAY"
 )
 
-// serveByGroup is serve at a master of release 2, which knows only groups: it keeps a stream open for each group, and
-// chooses the producer itself.
+// serveByGroup replaces serve for a master of version 0.2.0, which lacks RelayChecks and knows only producer groups. It
+// keeps one stream open for each producer group, and chooses the producer for each check itself.
 func (r *Relay) serveByGroup(ctx context.Context, n *nodes.Node) error {
 	all, ctx := errgroup.WithContext(ctx)
 	open := map[string]context.CancelFunc{}
@@ -70,14 +72,15 @@ func (r *Relay) startGroup(ctx context.Context, all *errgroup.Group, n *nodes.No
 			}
 		}
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // it was stopped
+			return nil //nolint:nilerr // The stream was cancelled on purpose.
 		}
 		return ended(err)
 	})
 	return stop
 }
 
-// choose returns the sender of a transaction, or else the producer of the group whose turn it is; empty for none.
+// choose returns the id of the producer that gets a check. That is the producer that sent the half message, if it is
+// still connected. Otherwise the producers of the group take turns. The id is empty if the group has no producer.
 func (r *Relay) choose(group string, check *Check) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,7 +98,8 @@ func (r *Relay) choose(group string, check *Check) string {
 		return ""
 	}
 	slices.Sort(ids)
-	// Each round begins one further, or a relay that gets every other check would ask only half of its producers.
+	// Each round starts one producer later than the previous round. Otherwise a relay that gets only every second check
+	// would always ask the same half of its producers.
 	turn := max(0, int(check.GetCheck())-1)
 	return ids[(turn+turn/len(ids))%len(ids)]
 }

@@ -15,30 +15,38 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// Outcome is what became of one message of a Sender: a Result, or an Err with the meaning that the package comment gives.
+// Outcome tells the callback of Sender.Send what has happened to one message.
 type Outcome struct {
+	// Sequence is the number that Send has returned for the message.
 	Sequence uint64
-	Message  *Message // as it was given to Send
-	Result   *Result
-	Err      error
+	// Message is the message that was passed to Send.
+	Message *Message
+	// Result and Err mean the same as the two return values of Producer.Put. Pass them to Confirmed.
+	Result *Result
+	Err    error
 }
 
-// Sender puts many messages, in order, over one stream. Its Run does the work; Producer.Stream runs one for the length of a
-// function. All methods may be called concurrently; messages keep the order of the calls to Send.
+// Sender sends many messages in order over one stream, without waiting for each answer. It sends only while its Run
+// method is running. Producer.Stream creates, runs and closes a Sender for you. All methods may be called concurrently,
+// and messages keep the order of the calls to Send.
 type Sender struct {
-	p     *Producer
-	core  *stream.Sender[pending, *Result, storagev1.PutStreamRequest, storagev1.PutStreamResponse]
-	retry *nodes.Retry[*nodes.Node] // It belongs to the goroutine of Run.
+	p    *Producer
+	core *stream.Sender[pending, *Result, storagev1.PutStreamRequest, storagev1.PutStreamResponse]
+	// retry is used only by the goroutine of Run.
+	retry *nodes.Retry[*nodes.Node]
 }
 
-// pending is one message on its way.
+// pending is a message that Send has accepted and that has no outcome yet.
 type pending struct {
-	given   *Message // the caller's
-	message *Message // as it goes out
+	// given is the caller's message, and message is the prepared version that is sent.
+	given   *Message
+	message *Message
 	done    func(Outcome)
 	span    trace.Span
-	began   time.Time // of a message with a put id or a recorded span
-	size    int       // of message in a request, bytes, rounded up
+	// began is the time of the call to Send. It is set only if the message has a put id or its span is recorded.
+	began time.Time
+	// size is an upper bound of the bytes that message takes in a request.
+	size int
 }
 
 type (
@@ -46,7 +54,7 @@ type (
 	options = stream.Options[pending, *Result, storagev1.PutStreamRequest, storagev1.PutStreamResponse]
 )
 
-// Sender returns a sender; nothing moves until its Run is called.
+// Sender returns a new Sender with the producer's options. It sends nothing until you call its Run method.
 func (p *Producer) Sender() *Sender {
 	s := &Sender{p: p}
 	s.core = stream.New(options{
@@ -64,16 +72,19 @@ func (p *Producer) Sender() *Sender {
 	return s
 }
 
-// Stream runs a Sender while f uses it and returns when every message has its outcome. The error is f's or the
-// stream's. Errors of single messages go to their callbacks only.
+// Stream runs a new Sender and passes it to f. After f has returned, Stream waits until every message has its outcome.
+// It returns the error of f, or else the error of Sender.Run. The failure of a single message is reported only to that
+// message's callback.
 func (p *Producer) Stream(ctx context.Context, f func(*Sender) error) error {
 	return stream.Use(ctx, p.Sender(), f)
 }
 
-// Send takes over a message and returns its sequence, counted from 1. It blocks while MaxInFlight or MaxInFlightBytes are
-// full, or this stream's share of what the node has under way for all of them. done gets the outcome, in the order of the
-// sequences, from the goroutine of Run: it must not call Send, Await or Flush. It may be nil. Message and its fields must not be
-// changed until then. After an error done is never called.
+// Send queues m for sending and returns its sequence number, counted from 1. It blocks while MaxInFlight or
+// MaxInFlightBytes is reached, or a lower limit that the storage has set for this stream. The caller must not change m
+// or its fields until m has its outcome.
+//
+// done receives the outcome, and may be nil. The callbacks run on the goroutine of Run in the order of the sequence
+// numbers, so they must not call Send, Await or Flush. If Send returns an error, done is never called.
 func (s *Sender) Send(ctx context.Context, m *Message, done func(Outcome)) (uint64, error) {
 	if m.GetTopic() == "" {
 		return 0, errdefs.Invalid("topic", "is empty")
@@ -100,19 +111,22 @@ func (s *Sender) Send(ctx context.Context, m *Message, done func(Outcome)) (uint
 	return seq, err
 }
 
-// Await returns when every message up to sequence has its outcome and its callback has returned, or with the error of ctx.
+// Await waits until every message up to and including the given sequence number has its outcome, and its callback has
+// returned. If ctx ends first, Await returns the error of ctx.
 func (s *Sender) Await(ctx context.Context, sequence uint64) error {
 	return s.core.Await(ctx, sequence)
 }
 
-// Flush awaits everything sent so far.
+// Flush is like Await for all messages that Send has accepted so far.
 func (s *Sender) Flush(ctx context.Context) error { return s.core.Flush(ctx) }
 
-// Close ends the input: Run returns when what was sent has its outcomes. It does not wait.
+// Close makes the Sender refuse further messages, and returns at once. Run returns when all earlier messages have their
+// outcomes.
 func (s *Sender) Close() { s.core.Close() }
 
-// Run sends until ctx ends, or until Close and all outcomes are there (nil), or until a failure that trying again does not
-// mend: then every message left gets that error, as does every later Send. It may be called once.
+// Run sends the queued messages and calls their callbacks. It returns nil after Close, once every message has its
+// outcome. It returns an error if ctx ends, or after a failure that retries do not overcome. All remaining messages
+// then fail with that error, and so does every later Send. Run may be called only once.
 func (s *Sender) Run(ctx context.Context) error { return s.core.Run(ctx, s.run) }
 
 func (s *Sender) run(ctx context.Context) error {
@@ -144,7 +158,8 @@ func (s *Sender) run(ctx context.Context) error {
 	}
 }
 
-// hopeless reports whether another stream would end the same way. Single messages have their outcomes already.
+// hopeless reports whether a new stream would fail with the same error, so that a retry is pointless. Errors that
+// concern only one message do not get here, because that message has received them as its outcome.
 func hopeless(err error) bool {
 	switch errdefs.ClassOf(err) {
 	case errdefs.Unauthenticated, errdefs.PermissionDenied, errdefs.Unimplemented:
@@ -155,14 +170,14 @@ func hopeless(err error) bool {
 }
 
 const (
-	// requestRoom is what a request of a Sender takes beside its messages, and more, bytes.
+	// requestRoom is a generous estimate of the bytes that a PutStream request needs in addition to its messages.
 	requestRoom = 1 << 10
-	// messageRoom is what the small fields of a message take at most, and fieldRoom what a text or a property takes beside its
-	// own bytes.
+	// messageRoom is an upper bound of the bytes that the small fields of a message need. fieldRoom is the encoding
+	// overhead of one key or property.
 	messageRoom, fieldRoom = 112, 16
 )
 
-// sizeOf returns what a message takes in a request, bytes, rounded up.
+// sizeOf returns an upper bound of the bytes that m takes in a request.
 func sizeOf(m *Message) int {
 	n := messageRoom + len(m.GetTopic()) + len(m.GetBody()) + len(m.GetTag())
 	for _, k := range m.GetKeys() {
@@ -177,7 +192,8 @@ func sizeOf(m *Message) int {
 	return n
 }
 
-// request makes a request of the first waiting messages.
+// request builds the next request from as many of the waiting messages as the batch limits allow, and returns their
+// count. number is the position of the first of these messages on the stream.
 func (p *Producer) request(number uint64, waiting []*item) (*storagev1.PutStreamRequest, int) {
 	bound := min(p.o.MaxBatchBytes, p.c.o.MaxMessage-requestRoom)
 	n, size := 0, 0
@@ -197,10 +213,13 @@ func (p *Producer) request(number uint64, waiting []*item) (*storagev1.PutStream
 	return req, n
 }
 
-// notTaken reads from the storage's error from which message on nothing was stored, and whether that one is itself the
-// reason.
+// notTaken interprets the error that has ended a stream. open is the number of the first unanswered message, and last
+// is the number of the first message of the last request. The messages from the number from on are certainly not
+// stored, and from is 0 if the error does not say that. culprit is true if the message with that number caused the
+// error.
 func notTaken(err error, open, last uint64) (from uint64, culprit bool) {
-	if errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge && open == last { // only the last request is left to be it
+	// If all earlier requests are answered, the request that was too large must be the last one.
+	if errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge && open == last {
 		return last, false
 	}
 	if from = nodes.NotTaken(err); from < open {
@@ -209,7 +228,7 @@ func notTaken(err error, open, last uint64) (from uint64, culprit bool) {
 	return from, errdefs.ClassOf(err) == errdefs.InvalidArgument && from == open
 }
 
-// report hands a message its outcome.
+// report ends the span of a message, and passes its outcome to its callback.
 func (s *Sender) report(i *item, err error) {
 	o := Outcome{Sequence: i.Sequence, Message: i.Value.given, Result: i.Answer, Err: err}
 	if status := i.Answer.GetStatus(); i.Maybe && err == nil && !Stored(status) {

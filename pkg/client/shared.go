@@ -17,12 +17,13 @@ import (
 )
 
 const (
-	// largestShared bounds a message that shares a stream: a larger one keeps others waiting and gains little.
+	// largestShared is the size of the largest message that may use a shared stream. A larger message would delay the
+	// other puts, and would gain little from sharing.
 	largestShared = 16 << 10
-	// answerMargin is the time that an answer needs beside the wait for slaves, at most; a sixth of a short call will
-	// do.
+	// answerMargin is the part of a call's time that is reserved for the answer to arrive after the wait for slaves. A
+	// short call reserves only a sixth of its time.
 	answerMargin = 200 * time.Millisecond
-	// propertyWait is "false" on a message that waits for no slave.
+	// propertyWait is the message property with which a producer turns off the wait for slaves, by the value "false".
 	propertyWait = "WAIT"
 )
 
@@ -31,7 +32,8 @@ type (
 	putOutcome = share.Outcome[*Message, *Result]
 )
 
-// lane returns what batches the puts to a node that wait for the same.
+// lane returns the lane for all puts to the node n that have the wait settings w. A lane combines concurrent puts on
+// one shared stream.
 func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
 	return n.Puts.Get(w, func() share.Options[*Message, *Result] {
 		return share.Options[*Message, *Result]{
@@ -41,8 +43,8 @@ func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
 	})
 }
 
-// waitsFor returns what a put waits for that has so much time. Where that is less than slaves or the flush may take,
-// the wait ends before the call does.
+// waitsFor returns the wait settings for a put that must finish within limit. If the usual wait for the slaves or for
+// the flush would take too long, it is shortened so that the answer arrives before the deadline.
 func (p *Producer) waitsFor(n *nodes.Node, limit time.Duration) nodes.Waits {
 	w := p.waits
 	w.Timeout = cmp.Or(shortened(cmp.Or(w.Timeout, time.Duration(n.SlaveTimeout.Load())), limit), w.Timeout)
@@ -50,8 +52,8 @@ func (p *Producer) waitsFor(n *nodes.Node, limit time.Duration) nodes.Waits {
 	return w
 }
 
-// shortened returns the wait that fits into a call of that limit, or 0 if the longest does. It is up to an eighth
-// shorter than needed, so that calls with about the same time share a stream.
+// shortened returns a wait that fits into a call with the given time limit, or 0 if the wait longest fits already. It
+// rounds the wait down by up to an eighth, so that calls with similar limits share a stream.
 func shortened(longest, limit time.Duration) time.Duration {
 	if longest <= 0 || limit <= 0 || limit >= leastTime(longest) {
 		return 0
@@ -60,12 +62,12 @@ func shortened(longest, limit time.Duration) time.Duration {
 	return d &^ (1<<max(0, bits.Len64(uint64(d))-4) - 1)
 }
 
-// leastTime is what a call needs whose message may wait that long for slaves.
+// leastTime returns the time that a call needs if the master may wait slaveTimeout for its slaves.
 func leastTime(slaveTimeout time.Duration) time.Duration {
 	return slaveTimeout + min(answerMargin, slaveTimeout/5)
 }
 
-// putStream is a PutStream that callers share.
+// putStream is a PutStream call that carries the puts of many concurrent callers. It implements share.Stream.
 type putStream struct {
 	stream         storagev1.MessageService_PutStreamClient
 	acks           *int32
@@ -99,7 +101,8 @@ func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, 
 	return s, err
 }
 
-// LeastTime implements share.Stream: with less time the storage has to know when to give up waiting.
+// LeastTime implements share.Stream. A put with less time must use a separate call, whose deadline tells the storage
+// when to stop waiting.
 func (s *putStream) LeastTime() time.Duration { return leastTime(s.longestWait) }
 
 // Encode implements share.Stream.
@@ -133,12 +136,13 @@ func answersOf(r *storagev1.PutStreamResponse) share.Answers[*Result] {
 // CloseSend implements share.Stream.
 func (s *putStream) CloseSend() error { return s.stream.CloseSend() }
 
-// putShared puts a message over a stream with others that are put at the same time. The result is share.Alone where
-// that cannot be, and where the storage did not store it and only an own call says why.
+// putShared sends m over the shared stream of the lane l. The result share.Alone tells the caller to send m in a
+// separate call instead. That happens if m cannot share a stream. It also happens if the storage did not store m and
+// needs a separate call to create the topic or to return a detailed error.
 func (p *Producer) putShared(ctx context.Context, l *putLane, m *Message, limit time.Duration) putOutcome {
 	size := sizeOf(m)
 	fits := size <= min(largestShared, p.c.o.MaxMessage-requestRoom)
-	// The search for an earlier try would hold up the others.
+	// For a message with Repeat, the master searches its log for a duplicate, which would delay the other puts.
 	if !fits || m.GetRepeat() != nil || m.GetProperties()[propertyWait] != "" || !share.MayShare(ctx) {
 		return putOutcome{}
 	}

@@ -7,11 +7,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 )
 
-// SiteChanged says what came of a ChangeSite.
+// SiteChanged is the result of Admin.ChangeSite.
 type SiteChanged = storagev1.ChangeSiteResponse
 
-// ChangeSite moves the master between a broker group's nodes and its standby, or ends a fence. Call it at a node of
-// the site that does not serve, and give ctx half a minute. It can be repeated. See ChangeSiteRequest for depose.
+// ChangeSite changes the roles of the two sites of a broker group, which are its regular nodes and its standby.
+// Depending on action, it moves the master to this node's site, or brings back a site that was fenced (shut out) when
+// the other site took over. storagev1.SiteAction describes the actions. depose allows SITE_ACTION_UNFENCE even though
+// the standby still accepts writes.
+//
+// Call ChangeSite at a node of the site that does not have the master, and give ctx a deadline of about 30 seconds. It
+// is safe to repeat the call.
 func (a *Admin) ChangeSite(ctx context.Context, action storagev1.SiteAction, depose bool) (*SiteChanged, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
@@ -19,7 +24,8 @@ func (a *Admin) ChangeSite(ctx context.Context, action storagev1.SiteAction, dep
 	return resp, nodes.Explain(err, a.n.Addr)
 }
 
-// Depose is a forced Promote that a standby carries out although it reaches a master that takes sends.
+// Depose promotes a standby by force, even though the standby can still reach a master that accepts writes. That master
+// then stops accepting them. As with a forced Promote, messages can be lost.
 func (a *Admin) Depose(ctx context.Context) (*Promoted, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()

@@ -13,87 +13,102 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// propertyHalf is "true" in a half message.
+// propertyHalf is the message property that marks a half message, by the value "true".
 const propertyHalf = "TRAN_MSG"
 
-// Decision says how a transaction ends.
+// Decision says whether a transaction is committed or rolled back.
 type Decision = storagev1.TransactionOutcome
 
-// Decisions. Undecided is only an answer to a Check: the transaction stays open, and the storage asks again.
+// These are the possible decisions. Undecided is valid only as an answer to a Check. The transaction then stays open,
+// and the storage asks again later.
 const (
 	Undecided = storagev1.TransactionOutcome_TRANSACTION_OUTCOME_UNSPECIFIED
 	Commit    = storagev1.TransactionOutcome_TRANSACTION_OUTCOME_COMMIT
 	RollBack  = storagev1.TransactionOutcome_TRANSACTION_OUTCOME_ROLLBACK
 )
 
-// Check is the storage's question about an open transaction: its id, its message, and how often it has asked.
+// Check is the master's request to decide a transaction that has stayed open. It has the transaction's id, its half
+// message, and the number of this check, counted from 1.
 type Check = storagev1.CheckTransactionsResponse
 
-// AsHalf returns a copy of m that is the half message of a transaction of a producer group.
+// AsHalf returns a copy of m that is marked as a half message of the given producer group. A half message begins a
+// transaction: it is stored, but consumers get it only after the transaction is committed.
 func AsHalf(m *Message, group string) *Message {
 	m = editable(m)
 	m.Properties[propertyHalf], m.Properties["PGROUP"] = "true", group
 	return m
 }
 
-// PutHalf begins a transaction of a producer group: m is stored, and consumers get it once the TransactionId of the
-// result is committed. Only with StatusOK does the transaction outlast the loss of the master.
+// PutHalf begins a transaction of the given producer group, and is the same as Put with AsHalf(m, group). The message
+// is stored, but consumers get it only after you commit the result's TransactionId with EndTransaction. The transaction
+// is sure to survive the loss of the master only if the status is StatusOK.
 //
-// It is Put of AsHalf. After ErrOutcomeUnknown a check may come for the message.
+// After ErrOutcomeUnknown, the half message may be stored, so the master may still send a Check for it.
 func (p *Producer) PutHalf(ctx context.Context, group string, m *Message) (*Result, error) {
 	return p.Put(ctx, AsHalf(m, group))
 }
 
-// EndTransaction commits a transaction or rolls it back. It is repeated until a master confirms or refuses it
-// (TRANSACTION_ENDED: it has the other outcome; TRANSACTION_NOT_FOUND; WRONG_PRODUCER_GROUP). After any other error the
-// transaction may still be open: call again, or leave it to AnswerChecks.
+// EndTransaction commits a transaction or rolls it back. It retries until a master confirms or refuses the call, or
+// until the time for retries is over. A refusal has one of these reasons:
+//   - TRANSACTION_ENDED: the transaction has already ended with the opposite decision.
+//   - TRANSACTION_NOT_FOUND: no half message has this transaction id.
+//   - WRONG_PRODUCER_GROUP: another producer group has sent the half message.
+//
+// After any other error, the transaction may still be open. Call EndTransaction again, or let AnswerChecks decide it.
 func (p *Producer) EndTransaction(ctx context.Context, group, transactionID string, d Decision) error {
 	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d})
 }
 
-// EndTransactionOn is EndTransaction for a half message that must have been put to this topic. It is for a caller that
-// acts for another, whose right on the topic it has checked.
+// EndTransactionOn is like EndTransaction, but fails with TRANSACTION_NOT_FOUND unless the half message was sent to the
+// given topic. It is for a proxy that ends a transaction for a client, and has checked that client's permission only
+// for this topic.
 func (p *Producer) EndTransactionOn(ctx context.Context, topic, group, transactionID string, d Decision) error {
 	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d, Topic: topic})
 }
 
-// EndTransactionAt is EndTransaction for a caller that only has the Offset and the MessageId of the half message.
+// EndTransactionAt is like EndTransaction, but identifies the transaction by the Offset and the MessageId of its half
+// message instead of a transaction id.
 func (p *Producer) EndTransactionAt(ctx context.Context, group string, offset int64, id string, d Decision) error {
 	return p.End(ctx, &Ending{Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: d})
 }
 
-// Ending names a transaction and its outcome.
+// Ending is the request of Producer.End. It identifies a transaction, and says whether to commit it or roll it back.
 type Ending = storagev1.EndTransactionRequest
 
-// End is EndTransaction with every field of the request. A caller that passes on the answer to a check sets FromCheck.
+// End is like EndTransaction, but lets the caller set every field of the request. Set e.FromCheck if the decision is
+// the answer to a Check.
 func (p *Producer) End(ctx context.Context, e *Ending) error {
 	return p.repeat(ctx, func(ctx context.Context, n *nodes.Node) error {
 		return p.c.endTransaction(ctx, n, e)
 	})
 }
 
-// CheckOptions say whose open transactions AnswerChecks decides, and how.
+// CheckOptions configure Producer.AnswerChecks. Group and Decide are required.
 type CheckOptions struct {
-	// Group is the producer group.
+	// Group is the producer group whose open transactions the caller decides.
 	Group string
-	// Decide says what became of a transaction, which any process of the group may have begun. Up to 16 calls run at
-	// once.
+	// Decide looks up the state of the application's own transaction, and returns Commit, RollBack or Undecided. Any
+	// process of the producer group may have begun that transaction. Up to 16 calls run concurrently.
 	Decide func(context.Context, *Check) Decision
-	// OnReady is called with the master's address each time that one has registered the caller; may be nil.
+	// OnReady is called with the master's address each time a master has registered the caller for checks. It may be
+	// nil.
 	OnReady func(addr string)
-	// OnError is called, also concurrently, when a decision was not stored or no master is reached; may be nil.
+	// OnError is called when a decision could not be stored, or when no master can be reached. It may be called
+	// concurrently, and it may be nil.
 	OnError func(error)
 }
 
-// parallelChecks bounds the checks that are answered at once; each answer waits for the slaves.
+// parallelChecks limits how many checks are answered concurrently. Several run at once because each answer waits for
+// the slaves.
 const parallelChecks = 16
 
-// AnswerChecks makes the caller a live producer of a group: the master asks it about transactions that have stayed
-// open, and what Decide says is stored. The first check goes to the Producer that put the message, if that one answers
-// checks, and the others go to the group's producers in turn. A later commit overrides a RollBack of Decide.
+// AnswerChecks registers the caller with the master as a producer of o.Group. The master then asks it about
+// transactions that have stayed open, and AnswerChecks sends back what o.Decide returns. The first check of a
+// transaction goes to the Producer that sent the half message, if that Producer runs AnswerChecks. Later checks go to
+// the group's producers in turn. If Decide returns RollBack and the sender commits afterwards, the commit wins.
 //
-// It follows the master and outlasts outages. It returns, after the last call of Decide, when ctx ends (with its
-// error), the client is closed or a node refuses the request.
+// AnswerChecks keeps running through outages and changes of the master. It returns an error when ctx ends, the client
+// is closed or a node refuses the request. Before it returns, it waits for all calls of Decide to finish.
 func (p *Producer) AnswerChecks(ctx context.Context, o CheckOptions) error {
 	if o.Decide == nil {
 		return errdefs.Invalid("Decide", "is nil")
@@ -103,7 +118,8 @@ func (p *Producer) AnswerChecks(ctx context.Context, o CheckOptions) error {
 	return p.atMaster(ctx, c.listen, func(err error) { c.report(ctx, err) })
 }
 
-// atMaster keeps a stream open at each master in turn, until ctx ends, the client is closed or a node refuses it.
+// atMaster runs stream at the master. Whenever the stream ends, it finds the current master and runs stream again. It
+// returns when ctx ends, the client is closed or a node refuses the stream.
 func (p *Producer) atMaster(
 	ctx context.Context, stream func(context.Context, *nodes.Node) error, report func(error),
 ) error {
@@ -129,7 +145,8 @@ type checker struct {
 	answers sync.WaitGroup
 }
 
-// listen reads one stream to its end. Answers that are under way go on, to the next master.
+// listen receives checks from the node n until the stream ends, and answers each in its own goroutine. These goroutines
+// outlive the stream, and send their answers to the new master if the master changes.
 func (c *checker) listen(ctx context.Context, n *nodes.Node) error {
 	stream, err := n.Delivery.CheckTransactions(ctx,
 		&storagev1.CheckTransactionsRequest{ProducerGroup: c.o.Group, ProducerId: c.p.id, MarksAnswers: true})
@@ -158,7 +175,8 @@ func (c *checker) listen(ctx context.Context, n *nodes.Node) error {
 }
 
 func (c *checker) end(ctx context.Context, check *Check, d Decision) error {
-	ctx, cancel := context.WithTimeout(ctx, c.p.c.o.Timeout) // a deadline of ctx limits the whole loop
+	// Each answer needs its own timeout, because a deadline of ctx applies to the whole call of AnswerChecks.
+	ctx, cancel := context.WithTimeout(ctx, c.p.c.o.Timeout)
 	defer cancel()
 	return c.p.End(ctx, &Ending{
 		TransactionId: check.GetTransactionId(), ProducerGroup: c.o.Group, Outcome: d, FromCheck: true,

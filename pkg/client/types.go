@@ -8,23 +8,26 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Types of the storage's API.
+// These are aliases of the generated types of the storage's gRPC API, whose comments explain each field.
 type (
-	// Message is what a producer hands over.
+	// Message is a message to be sent. Topic and Body are required.
 	Message = storagev1.Message
-	// Result has the position of a message and how far it is replicated.
+	// Result is the storage's answer to a put. It has the status, the position of the message, and the number of slaves
+	// that have confirmed it.
 	Result = storagev1.PutResult
-	// Status says where the bytes of a message are.
+	// Status says whether a put has stored its message, and whether the disk and the slaves have confirmed it.
 	Status = storagev1.PutStatus
-	// StoredMessage is a record of the log.
+	// StoredMessage is a message that was read from the commit log, with its offsets and its store time.
 	StoredMessage = storagev1.StoredMessage
-	// Queue is a queue with its first and next queue offset.
+	// Queue describes one queue of a topic, with the queue offsets of its first message and of its next message.
 	Queue = storagev1.Queue
-	// NodeStatus is everything a node reports about itself.
+	// NodeStatus is what a node reports about itself. Admin.Status returns it.
 	NodeStatus = storagev1.StatusResponse
 )
 
-// Statuses of a put; the comments of the proto say what each one means.
+// These are the statuses of a put. Only StatusOK confirms the message. With StatusFlushDiskTimeout,
+// StatusFlushSlaveTimeout and StatusSlaveNotAvailable, the message is in the master's log but can still be lost. With
+// the other statuses, it is not stored. storagev1.PutStatus describes each status.
 const (
 	StatusOK                      = storagev1.PutStatus_PUT_STATUS_PUT_OK
 	StatusFlushDiskTimeout        = storagev1.PutStatus_PUT_STATUS_FLUSH_DISK_TIMEOUT
@@ -36,7 +39,8 @@ const (
 	StatusNotMaster               = storagev1.PutStatus_PUT_STATUS_NOT_MASTER
 )
 
-// Stored reports whether a message with this status is on the master's log.
+// Stored reports whether a message with this status is in the master's log. Unless the status is StatusOK, such a
+// message can still be lost.
 func Stored(s Status) bool {
 	switch s {
 	case StatusOK, StatusFlushDiskTimeout, StatusFlushSlaveTimeout, StatusSlaveNotAvailable:
@@ -50,8 +54,8 @@ func Stored(s Status) bool {
 //
 //	err := client.Confirmed(producer.Put(ctx, message))
 //
-// It passes an error on, and makes an error of any other status. If the message is in the master's log but may still be
-// lost, that error is an ErrOutcomeUnknown. After any other error, the message is not stored.
+// It returns err unchanged if err is not nil, and turns every other status into an error. If the message may be stored
+// but is not confirmed, the error matches ErrOutcomeUnknown. After any other error, the message is not stored.
 func Confirmed(result *Result, err error) error {
 	status := result.GetStatus()
 	if err != nil || status == StatusOK {
@@ -71,8 +75,8 @@ func Confirmed(result *Result, err error) error {
 	}
 }
 
-// RoleName returns a role as RocketMQ's config writes it: SYNC_MASTER, ASYNC_MASTER, SLAVE.
+// RoleName returns the name that RocketMQ's configuration uses for a role, such as SYNC_MASTER, ASYNC_MASTER or SLAVE.
 func RoleName(r storagev1.Role) string { return nodes.RoleName(r) }
 
-// StatusName returns a put's status as RocketMQ writes it: PUT_OK, FLUSH_SLAVE_TIMEOUT, ...
+// StatusName returns the name that RocketMQ uses for the status of a put, such as PUT_OK or FLUSH_SLAVE_TIMEOUT.
 func StatusName(s Status) string { return nodes.EnumName(s.String(), "PUT_STATUS_", int32(s)) }
