@@ -33,7 +33,8 @@ func (a *app) accountCommand() *cobra.Command {
 			"  tandemctl account update shop --send-messages 5k",
 	}, a.accountCreateCommand(), a.accountListCommand(), a.accountUpdateCommand(),
 		a.accountSwitchCommand("enable", "Let a disabled account in again", false),
-		a.accountSwitchCommand("disable", "Refuse an account and end its open streams; its secret and rules stay", true),
+		a.accountSwitchCommand("disable",
+			"Disable an account and end its open streams, but keep its secret and rules", true),
 		a.accountRotateCommand(), a.accountDeleteCommand(), a.whoAmICommand(), a.accountHeaderCommand())
 }
 
@@ -103,17 +104,20 @@ type accountFlags struct {
 
 func (f *accountFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.BoolVar(&f.super, "super", false, "an admin, who may do everything")
-	fs.Int64Var(&f.messages, "send-messages", 0, "quota: messages sent a second, in each process; 0: no limit")
-	fs.Var(&f.sendBytes, "send-bytes", "quota: `size` sent a second, in each process; 0: no limit")
-	fs.Var(&f.receiveBytes, "receive-bytes", "quota: `size` received a second, in each process; 0: no limit")
+	fs.BoolVar(&f.super, "super", false, "make it a Super account, which may do everything")
+	fs.Int64Var(&f.messages, "send-messages", 0,
+		"most messages that the account may send per second through each server; 0 means no limit")
+	fs.Var(&f.sendBytes, "send-bytes",
+		"total `size` that the account may send per second through each server; 0 means no limit")
+	fs.Var(&f.receiveBytes, "receive-bytes",
+		"total `size` that the account may receive per second through each server; 0 means no limit")
 	fs.StringSliceVar(&f.certificates, "certificate-name", nil,
-		"`names` in verified client certificates (URI, DNS name or common name) that select the account")
+		"authenticate clients whose certificate has one of these `names` (URI, DNS name or common name)")
 }
 
 func secretFileFlag(cmd *cobra.Command, file *string) {
 	cmd.Flags().StringVar(file, "secret-file", "",
-		"take the secret from this `file`, or for - from stdin; empty: make one")
+		"read the secret from this `file` (- is stdin); by default a secret is generated")
 }
 
 func (a *app) accountCreateCommand() *cobra.Command {
@@ -154,7 +158,7 @@ func (a *app) accountCreateCommand() *cobra.Command {
 	}
 	f.register(cmd)
 	secretFileFlag(cmd, &secretFile)
-	cmd.Flags().BoolVar(&noSecret, "no-secret", false, "only a certificate selects the account")
+	cmd.Flags().BoolVar(&noSecret, "no-secret", false, "create no secret; clients authenticate by certificate")
 	return cmd
 }
 
@@ -251,8 +255,8 @@ func (a *app) accountRotateCommand() *cobra.Command {
 	}
 	secretFileFlag(cmd, &secretFile)
 	cmd.Flags().DurationVar(&overlap, "overlap", 0,
-		"`time` for which the present secret stays; without this flag until --finish")
-	cmd.Flags().BoolVar(&finish, "finish", false, "end the previous secret now, and make no new one")
+		"keep the present secret valid for this `time`; by default it stays valid until --finish")
+	cmd.Flags().BoolVar(&finish, "finish", false, "invalidate the previous secret now, and create no new one")
 	return cmd
 }
 
@@ -304,7 +308,7 @@ func (a *app) accountListCommand() *cobra.Command {
 
 func (a *app) whoAmICommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "whoami", Short: "Show the account that the credentials select, with its rules", Args: noArgs,
+		Use: "whoami", Short: "Show the account that your credentials belong to, with its rules", Args: noArgs,
 		Example: "  tandemctl account whoami",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withAccountStore(cmd.Context(), func(r accountStore) error {

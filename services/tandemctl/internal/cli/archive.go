@@ -29,14 +29,15 @@ func (f *archiveFlags) addAddress(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.url, "archive", "", "the archive's folder or s3:// `URL`, as in the nodes' archive.url")
 	fs.StringVar(&f.credentials, "credentials-file", "",
-		"`file` with the bucket's credentials; empty: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		"`file` with the bucket's credentials; the default is AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 }
 
 func (f *archiveFlags) add(cmd *cobra.Command) {
 	f.addAddress(cmd)
 	fs := cmd.Flags()
-	fs.StringVar(&f.log, "log", "", "`id` of the log, where a broker group has several")
-	fs.StringVar(&f.epoch, "epoch", "", "`id` of the epoch whose history counts; needed if the log has several histories")
+	fs.StringVar(&f.log, "log", "", "`id` of the commit log to use, if the archive has several for the broker group")
+	fs.StringVar(&f.epoch, "epoch", "",
+		"use the history of the epoch with this `id`; needed if two masters have written to the archive")
 }
 
 func (f *archiveFlags) addAllowDamage(cmd *cobra.Command) {
@@ -45,7 +46,7 @@ func (f *archiveFlags) addAllowDamage(cmd *cobra.Command) {
 }
 
 func (f *archiveFlags) addProgress(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.progress, "progress", false, "show progress even if stderr is no terminal")
+	cmd.Flags().BoolVar(&f.progress, "progress", false, "show progress even without a terminal")
 }
 
 // withArchive calls use with the chosen archive.
@@ -68,9 +69,11 @@ func (a *app) archiveCommand() *cobra.Command {
 	list := a.archiveSubcommand(false, &cobra.Command{
 		Use:   "list --archive URL",
 		Short: "Show what an archive can restore",
-		Long: "Show each log in an archive: the times between which it can be restored, when it was last written, its\n" +
-			"size, its gaps and its pins. The command exits with 1 if an object that a restore needs is missing, or the\n" +
-			"end cannot be restored. `verify` also checks the objects with older messages.",
+		Long: "Show each commit log in an archive: the times between which it can be restored, when it was last\n" +
+			"written, its size, its gaps and its pins. A pin keeps messages that a restored broker group still\n" +
+			"reads.\n\n" +
+			"The command exits with 1 if an object that a restore needs is missing, or if the end of the log\n" +
+			"cannot be restored. `verify` also checks the objects with older messages.",
 		Example: "  tandemctl archive list --archive s3://backups/tandem",
 	})
 	verify := a.archiveSubcommand(true, &cobra.Command{

@@ -15,7 +15,7 @@ func (a *app) chooseCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "choose --archive URL --epoch ID",
-		Short: "Say which of several histories in an archive counts",
+		Short: "Choose the valid history after two masters have written to one archive",
 		Long: "When two masters have written to one archive, a restore demands --epoch, and the master with the lower\n" +
 			"epoch deletes nothing. Stop the wrong master, and name the right history with this command. The other\n" +
 			"histories can still be restored with --epoch until they expire, and count again if their master writes again.",
@@ -23,7 +23,7 @@ func (a *app) chooseCommand() *cobra.Command {
 		Annotations: callsNoCluster, Args: takes(0, 0, "the epoch with --epoch"),
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.withArchive(&f, func(s restore.Source) error {
 			if s.Epoch == 0 {

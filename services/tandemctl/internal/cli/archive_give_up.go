@@ -21,10 +21,11 @@ func (a *app) giveUpCommand() *cobra.Command {
 		Short: "Make a broker group give up the archived messages that it cannot find",
 		Long: "Consumers wait for archived messages that their broker group cannot find. This command gives those\n" +
 			"messages up, so that the consumers skip them. It calls the master, and deletes no object.\n\n" +
-			"A master with archive.url gives up only what its bucket lacks, and the damaged parts of packs that\n" +
-			"its readers have met. A master without archive.url gives up the whole archive, which is the last\n" +
-			"step of turning an archive off.\n\n" +
-			"The master lists all packs for this, so the command waits for up to an hour unless you set --timeout.",
+			"A master with archive.url gives up only the messages that are missing from its bucket, and those\n" +
+			"that a read has found damaged there. A master without archive.url gives up the whole archive, which\n" +
+			"is the last step of turning an archive off.\n\n" +
+			"The master has to list the objects of the archive, so the command waits for up to an hour unless you\n" +
+			"set --timeout.",
 		Example: "  tandemctl archive give-up --dry-run\n  tandemctl archive give-up --broker broker-a",
 		Args:    takes(0, 0, "no arguments"),
 	}

@@ -36,16 +36,18 @@ func (a *app) unpinCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "unpin --archive URL LOG",
-		Short: "Make a restored broker group give up its parent's messages",
-		Long: "A restored broker group reads older messages from the log that it was restored from, and pins them there.\n" +
-			"This command removes the pins of the restored group with the id LOG, so that those messages can expire.\n" +
-			"If the group's own archive is at this address, it stops reading them within an hour. Otherwise, run the\n" +
-			"command for that address too, or a group that still runs pins them again.",
+		Short: "Stop keeping old archived messages for a broker group that was restored from them",
+		Long: "A restored broker group reads older messages from the archive that it was restored from. It pins\n" +
+			"them there, so that they do not expire. This command removes the pins of the restored broker group\n" +
+			"whose log has the id LOG.\n\n" +
+			"If --archive is also the restored broker group's own archive, that broker group stops reading the\n" +
+			"messages within an hour. Otherwise, run the command for its own archive too, or a broker group that\n" +
+			"still runs pins the messages again.",
 		Example:     "  tandemctl archive unpin --archive s3://backups/tandem 5f0c3a9e1b7d2468",
 		Annotations: callsNoCluster, Args: takes(1, 1, "the id of a restored log"),
 	}
 	f.addAddress(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := strconv.ParseUint(args[0], 16, 64)
 		if err != nil {

@@ -24,11 +24,11 @@ func (a *app) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Copy a running broker group into one file, with its messages, topics and offsets",
-		Long: "Copy a running broker group into a tar file, or with - to stdout. The backup has every message that\n" +
-			"was confirmed before the command began, with the topics, consumer groups and offsets.\n" +
-			"Of the messages that only an archive has, it notes where they are.\n" +
-			"Each record is checked, and a damaged one is taken from another node.\n" +
-			"`tandemctl restore` unpacks it.",
+		Long: "Copy a running broker group into a tar file, or to stdout if FILE is -. The backup has every message\n" +
+			"that was confirmed before the command began, with the topics, consumer groups and offsets. Messages\n" +
+			"that only an archive has are not copied, but the backup records where they are.\n\n" +
+			"Each record is checked, and a damaged record is fetched from another node. `tandemctl restore`\n" +
+			"unpacks the backup.",
 		Example: "  tandemctl backup broker-a.tar\n" +
 			"  tandemctl backup --from 10.0.0.3:10911 - | gzip > broker-a.tar.gz",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,9 +38,11 @@ func (a *app) backupCommand() *cobra.Command {
 			return a.backup(cmd.Context(), args[0], from, force, allowDamage)
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "`address` of the storage whose log is read; empty: the master")
+	cmd.Flags().StringVar(&from, "from", "",
+		"`address` of the storage to copy the commit log from; the default is the master")
 	cmd.Flags().BoolVar(&force, "force", false, "replace a file that exists, once the new backup is complete")
-	cmd.Flags().BoolVar(&allowDamage, "allow-damage", false, "go on if no node has a sound copy of a damaged record")
+	cmd.Flags().BoolVar(&allowDamage, "allow-damage", false,
+		"continue even if no node has an intact copy of a damaged record")
 	return cmd
 }
 
@@ -169,10 +171,12 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore (FILE | --archive URL [--time TIME]) FOLDER",
 		Short: "Unpack a backup or an archive into the data directory of a node",
-		Long: "Check a file that `tandemctl backup` wrote, or with - stdin, and unpack it into an empty folder. No node is called.\n" +
-			"Start the first node of the broker group on that folder, and all others on empty ones.\n\n" +
-			"With --archive, restore a broker group from its archive, to the end or to a time. The archive is not\n" +
-			"changed. After an interruption, the same command goes on; until then no node starts on the folder.",
+		Long: "Check a file that `tandemctl backup` wrote (- is stdin), and unpack it into an empty folder. The\n" +
+			"command calls no node. Start the first node of the broker group on that folder, and all other nodes\n" +
+			"on empty folders.\n\n" +
+			"With --archive, restore a broker group from its archive, up to the newest message or up to --time.\n" +
+			"The archive is not changed. After an interruption, repeat the command to continue. No node starts on\n" +
+			"the folder until the restore is complete.",
 		Example: "  tandemctl restore broker-a.tar /var/lib/tandem\n" +
 			"  gunzip < broker-a.tar.gz | tandemctl restore --dry-run -\n" +
 			"  tandemctl restore --archive s3://backups/tandem --time 2026-05-01T12:00:00Z /var/lib/tandem",
@@ -197,7 +201,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd.Flags().StringVar(&when, "time", "",
 		"restore the archive to this `time`: 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970")
 	cmd.Flags().BoolVar(&from.skipOlder, "skip-older", false,
-		"give up the messages that only the archive has, so that nodes start without archive.url, as for a drill")
+		"leave out the older messages that only the archive has, so that nodes can start without archive.url")
 	from.add(cmd)
 	from.addProgress(cmd)
 	from.addAllowDamage(cmd)

@@ -43,7 +43,7 @@ func (a *app) benchCommand() *cobra.Command {
 	cmd.AddCommand(
 		a.oneBench("put", "Measure sends with one call for each message"),
 		a.oneBench("stream", "Measure sends over one stream, as with `put --stream`"),
-		a.oneBench("get", "Measure reading what a topic holds, again and again"))
+		a.oneBench("get", "Measure reads, by reading the messages of a topic again and again"))
 	return cmd
 }
 
@@ -63,17 +63,17 @@ func (a *app) oneBench(verb, short string) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVarP(&f.Topic, "topic", "t", "bench", "topic")
-	fs.Int32Var(&f.Queue, "queue", -1, "queue `id`; -1: all of them in turn")
-	fs.IntVarP(&f.Concurrency, "concurrency", "c", 64, "calls that run at the same time")
-	fs.DurationVar(&f.For, "for", 10*time.Second, "end after this `time`; with --count only where it is given")
-	fs.Int64Var(&f.Count, "count", 0, "end after this many; 0: by time only")
+	fs.StringVarP(&f.Topic, "topic", "t", "bench", "topic to send to or read from")
+	fs.Int32Var(&f.Queue, "queue", -1, "`id` of the queue to use; -1 uses all queues in turn")
+	fs.IntVarP(&f.Concurrency, "concurrency", "c", 64, "number of calls that run at the same time")
+	fs.DurationVar(&f.For, "for", 10*time.Second, "stop after this `time`; with --count, the default does not apply")
+	fs.Int64Var(&f.Count, "count", 0, "stop after this many messages; with 0, only --for ends the run")
 	if verb == "get" {
-		fs.Int32Var(&f.MaxMessages, "max", 32, "messages at most of one get")
+		fs.Int32Var(&f.MaxMessages, "max", 32, "largest number of messages to read in one call")
 		return cmd
 	}
-	fs.Var(&f.size, "size", "`size` of a body")
-	fs.Int32Var(&f.Acks, "acks", -1, "slaves that must confirm a message; -1 uses the setting of the storage")
+	fs.Var(&f.size, "size", "`size` of each body")
+	fs.Int32Var(&f.Acks, "acks", -1, "number of slaves that must confirm a message; -1 uses the setting of the storage")
 	fs.DurationVar(&f.Wait, "wait", 0, "longest `time` to wait for slaves; 0 uses the setting of the storage")
 	return cmd
 }

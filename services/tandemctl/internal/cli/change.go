@@ -143,8 +143,10 @@ func (a *app) promoteCommand() *cobra.Command {
 			return a.promote(cmd, trimmed(args)[0], force, depose, yes)
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "use the node's own log and whichever nodes respond: messages can be lost")
-	cmd.Flags().BoolVar(&depose, "depose", false, "force a standby although it reaches a master that takes sends")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"promote the node even if other nodes are unreachable or have more messages; messages can be lost")
+	cmd.Flags().BoolVar(&depose, "depose", false,
+		"with --force, promote a standby even though it can reach a master that takes sends")
 	yesFlag(cmd, &yes)
 	return cmd
 }

@@ -41,8 +41,8 @@ func (a *app) configDiffCommand() *cobra.Command {
 		},
 	}
 	kindsFlag(cmd, &f.tables)
-	cmd.Flags().Int32Var(&f.limit, "limit", 1000, "`differences` listed at most; all are counted")
-	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "only count")
+	cmd.Flags().Int32Var(&f.limit, "limit", 1000, "list at most this many `differences`; all are counted")
+	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "print only the number of differences")
 	return cmd
 }
 

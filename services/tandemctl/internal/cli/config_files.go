@@ -36,20 +36,22 @@ func (a *app) configExportCommand() *cobra.Command {
 	var f exportFlags
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Write a node's tables as RocketMQ's four files, or as one JSON",
-		Long: "Write the tables of the master, or of a node, as a RocketMQ broker keeps them in its folder store/config (--dir): a\n" +
-			"broker starts on them. Without --dir they become one JSON object with the names of the files, on stdout or in --file;\n" +
-			"`tandemctl config import` takes either.",
+		Short: "Export topics, consumer groups and offsets as RocketMQ's files, or as one JSON object",
+		Long: "Export the topics, consumer groups and offsets of the master, or of the node that --node names.\n\n" +
+			"With --dir, the command writes the files that a RocketMQ broker keeps in its folder store/config,\n" +
+			"and a broker can start with them. Without --dir, it writes one JSON object, whose keys are the names\n" +
+			"of these files, to stdout or to --file. `tandemctl config import` accepts both forms.",
 		Example: "  tandemctl config export --dir ./tables\n" +
 			"  tandemctl config export --tables topics | jq '.[\"topics.json\"].topicConfigTable | keys'\n" +
 			"  tandemctl config export --node 10.0.0.2:10921 --file slave.json",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.configExport(cmd.Context(), &f) },
 	}
-	cmd.Flags().StringVar(&f.node, "node", "", "`address` of the node; empty: the master")
-	cmd.Flags().StringVar(&f.dir, "dir", "", "`folder` for the files, made where it is missing")
-	cmd.Flags().StringVarP(&f.file, "file", "f", "", "one JSON into this new `file`")
-	cmd.Flags().BoolVar(&f.force, "force", false, "write over files that exist")
+	cmd.Flags().StringVar(&f.node, "node", "", "`address` of the node to export from; the default is the master")
+	cmd.Flags().StringVar(&f.dir, "dir", "",
+		"write RocketMQ's files into this `folder`, which is created if it is missing")
+	cmd.Flags().StringVarP(&f.file, "file", "f", "", "write one JSON object to this new `file`")
+	cmd.Flags().BoolVar(&f.force, "force", false, "overwrite existing files")
 	cmd.MarkFlagsMutuallyExclusive("dir", "file")
 	kindsFlag(cmd, &f.tables)
 	return cmd
@@ -163,8 +165,10 @@ func (a *app) configImportCommand() *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return a.configImport(cmd.Context(), &f, args) },
 	}
-	cmd.Flags().StringVar(&f.node, "node", "", "`address` of the node; empty: the master, else the first node of --addr")
-	cmd.Flags().BoolVar(&f.replace, "replace", false, "the tables become the files': what is not in them is deleted")
+	cmd.Flags().StringVar(&f.node, "node", "",
+		"`address` of the node to import into; the default is the master, or else the first node of --addr")
+	cmd.Flags().BoolVar(&f.replace, "replace", false,
+		"replace the tables with the files, and delete the entries that the files lack")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	yesFlag(cmd, &f.yes)
 	return cmd

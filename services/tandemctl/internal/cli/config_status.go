@@ -19,7 +19,7 @@ import (
 
 func (a *app) configStatusCommand() *cobra.Command {
 	return statusCommand(&cobra.Command{
-		Short: "Show role and tables of each node of --addr, and what keeps a table from being in sync",
+		Short: "Show the role and the tables of each config sync node, and why a table is not in sync",
 		Example: "  tandemctl config status --addr 127.0.0.1:10921,127.0.0.1:20921\n" +
 			"  tandemctl config status -w",
 	}, func(ctx context.Context, every time.Duration) error {

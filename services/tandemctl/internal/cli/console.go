@@ -40,7 +40,8 @@ func (a *app) consoleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "console",
 		Short: "Serve a web page that shows and manages topics, consumer groups, messages and nodes",
-		Long: "Serve a web page about what --addr leads to: a live picture of replication with problems and remedies,\n" +
+		Long: "Serve a web page for the cluster at --addr: a live picture of replication with " +
+			"problems and remedies,\n" +
 			"topics and consumer groups with plots and settings, message search, delayed messages and dead letters.\n" +
 			"It runs until Ctrl-C.\n\n" +
 			"It is read-only and on loopback unless flags say otherwise. --allow names the actions that it offers:\n" +
@@ -68,14 +69,15 @@ func (a *app) consoleCommand() *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&f.listen, "listen", defaultConsoleAddr, "`address` to serve on, host:port; port 0: a free one")
+	fs.StringVar(&f.listen, "listen", defaultConsoleAddr,
+		"`address` to serve on, as host:port; port 0 chooses a free port")
 	fs.StringVar(&f.otlpListen, "otlp-listen", "",
-		"`address` at which to receive OTLP traces by gRPC and HTTP, host:port; empty: none")
-	fs.StringSliceVar(&f.Hosts, "host", nil, "`names` under which browsers call the console, besides its address")
+		"receive OTLP traces by gRPC and HTTP at this `address` (host:port)")
+	fs.StringSliceVar(&f.Hosts, "host", nil, "host `names` that browsers may use for the console, besides its address")
 	fs.StringSliceVar(&f.allow, "allow", nil, "`actions` to offer: all, or some of resend, send, offsets, topics, groups")
 	fs.BoolVar(&f.allowResend, "allow-changes", false, "the same as --allow resend; it allows no other action")
-	fs.StringVar(&f.cert, "https-cert", "", "PEM `file` of a certificate: serve HTTPS")
-	fs.StringVar(&f.key, "https-key", "", "PEM `file` of its key")
+	fs.StringVar(&f.cert, "https-cert", "", "serve HTTPS with the certificate in this PEM `file`")
+	fs.StringVar(&f.key, "https-key", "", "PEM `file` with the private key for --https-cert")
 	fs.StringSliceVar(&f.ledger, "ledger", strings.FieldsFunc(a.env(ledgerAddrVar), func(r rune) bool { return r == ',' }),
 		"`addresses` of a ledger's nodes to show too (env "+ledgerAddrVar+")")
 	return cmd

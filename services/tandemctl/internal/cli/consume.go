@@ -51,13 +51,15 @@ func (a *app) consumeCommand() *cobra.Command {
 	}
 	fs := cmd.Flags()
 	fs.StringVarP(&f.o.Group, "group", "g", "", "consumer group (required)")
-	f.registerOutput(cmd, "end after this many messages; 0: never", 0)
+	f.registerOutput(cmd, "stop after this many messages; 0 means no limit", 0)
 	fs.StringVar(&f.from, "from", "first",
 		"`place` where a new consumer group begins: first (or earliest), or next (or latest); "+
-			"only if it is given does first reach into the archive")
-	fs.BoolVar(&f.o.Ordered, "ordered", false, "one message of a queue at a time, in the whole group")
-	fs.BoolVar(&f.reject, "reject", false, "fail each message, to try retries and dead letters")
-	fs.Int32Var(&f.o.MaxAttempts, "attempts", 0, "deliveries before a dead letter; 0: as the group says, -1: no limit")
+			"archived messages are included only if you give --from first explicitly")
+	fs.BoolVar(&f.o.Ordered, "ordered", false,
+		"consume in order: the whole consumer group handles one message of each queue at a time")
+	fs.BoolVar(&f.reject, "reject", false, "reject every message, to test retries and dead letters")
+	fs.Int32Var(&f.o.MaxAttempts, "attempts", 0,
+		"deliveries before a message becomes a dead letter; 0 uses the group's setting, -1 means no limit")
 	fs.StringSliceVar(&a.configAddr, "config-addr", strings.Split(cmp.Or(a.env(configAddrVar), defaultConfigAddr), ","),
 		"gRPC `addresses` of the config sync nodes (env "+configAddrVar+")")
 	return cmd

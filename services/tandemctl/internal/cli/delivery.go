@@ -23,10 +23,13 @@ type waitFlags struct {
 
 func (f *waitFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.DurationVar(&f.delay, "delay", 0, "deliver it after this `time`, such as 30s or 2d")
-	fs.StringVar(&f.at, "at", "", "deliver it at this `time`, as 2027-01-31T12:00:00Z; without a zone it is UTC")
-	fs.IntVar(&f.level, "level", 0, "deliver it after this delay `level` of the storage: by default 1 is 1s, 18 is 2h")
-	fs.StringVar(&f.half, "half", "", "begin a transaction of this producer `group`: deliver it once that is committed")
+	fs.DurationVar(&f.delay, "delay", 0, "deliver the message after this `time`, such as 30s or 2d")
+	fs.StringVar(&f.at, "at", "",
+		"deliver the message at this `time`, such as 2027-01-31T12:00:00Z; the default zone is UTC")
+	fs.IntVar(&f.level, "level", 0,
+		"deliver the message after the delay of this `level`; by default, level 1 is 1s and level 18 is 2h")
+	fs.StringVar(&f.half, "half", "",
+		"send the message in a transaction of this producer `group`; it is delivered after the commit")
 }
 
 func (f *waitFlags) parse(cmd *cobra.Command) error {

@@ -36,13 +36,13 @@ type dlqFlags struct {
 func (f *dlqFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVarP(&f.group, "group", "g", "", "consumer group")
-	fs.StringArrayVar(&f.ids, "id", nil, "message `id`; may be given again, or as arguments")
-	fs.BoolVar(&f.all, "all", false, "all dead letters of the consumer group")
-	f.timeFlags.register(cmd, "dead letter")
+	fs.StringArrayVar(&f.ids, "id", nil, "`id` of a dead letter; repeat the flag, or give the ids as arguments")
+	fs.BoolVar(&f.all, "all", false, "select all dead letters of the consumer group")
+	f.timeFlags.register(cmd, "dead letters")
 }
 
 func (f *dlqFlags) registerWaiting(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.waiting, "waiting", false, "leave out those that were resent")
+	cmd.Flags().BoolVar(&f.waiting, "waiting", false, "leave out the dead letters that were already resent")
 }
 
 // query checks the flags. With explicit they must say which dead letters are meant.
@@ -67,7 +67,7 @@ func (a *app) dlqListCommand() *cobra.Command {
 	var full bool
 	cmd := &cobra.Command{
 		Use:     "list [--group GROUP]",
-		Short:   "List the newest dead letters of a consumer group, or count them for all",
+		Short:   "List the newest dead letters of a consumer group, or count the dead letters of each group",
 		Example: "  tandemctl dlq list\n  tandemctl dlq list --group billing --since 2h --waiting",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if firstGiven(cmd, "group", "id", "since", "until", "waiting") == "" && len(args) == 0 {
@@ -90,7 +90,8 @@ func (a *app) dlqListCommand() *cobra.Command {
 	}
 	f.register(cmd)
 	f.registerWaiting(cmd)
-	cmd.Flags().IntVar(&most, "max", 32, "dead letters at most; with --all "+itoa(mostListed))
+	cmd.Flags().IntVar(&most, "max", 32,
+		"list at most this many dead letters; with --all, the default is "+itoa(mostListed))
 	cmd.Flags().BoolVar(&full, "full", false, "do not shorten bodies")
 	return cmd
 }
@@ -229,7 +230,7 @@ func (a *app) dlqShowCommand() *cobra.Command {
 	}
 	f.register(cmd)
 	f.registerWaiting(cmd)
-	cmd.Flags().BoolVar(&raw, "raw", false, "only the body, byte for byte")
+	cmd.Flags().BoolVar(&raw, "raw", false, "print only the body, byte for byte")
 	return cmd
 }
 

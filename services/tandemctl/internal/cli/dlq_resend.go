@@ -22,7 +22,7 @@ func (a *app) dlqExportCommand() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:   "export --group GROUP (--all | --id ID | --since TIME | --until TIME)",
-		Short: "Write dead letters as JSON, one a line, oldest first in each broker group",
+		Short: "Write dead letters as JSON, one per line, oldest first in each broker group",
 		Long: "Write dead letters as JSON, one a line. A UTF-8 body is in the field body, any other in bodyBase64.\n" +
 			"Both are exactly what the application has sent: what its client has compressed is decompressed.",
 		Example: "  tandemctl dlq export --group billing --all --file billing.jsonl\n" +
@@ -95,7 +95,7 @@ func (a *app) dlqResendCommand() *cobra.Command {
 		},
 	}
 	f.register(cmd)
-	cmd.Flags().BoolVar(&o.Again, "again", false, "also those that were resent before")
+	cmd.Flags().BoolVar(&o.Again, "again", false, "also resend the dead letters that were resent before")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be sent")
 	cmd.Flags().BoolP("yes", "y", false, "has no effect, because this command never asks")
 	return cmd

@@ -48,7 +48,7 @@ func (k *entryCommands[E]) list(example string) *cobra.Command {
 			return k.a.withAPI(cmd.Context(), func(c *adminAPI) error { return k.printAll(cmd.Context(), c, prefix) })
 		},
 	}
-	cmd.Flags().StringVar(&prefix, "prefix", "", "only names with this prefix")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "list only the names that begin with this prefix")
 	return k.a.localFlag(cmd)
 }
 
@@ -191,7 +191,7 @@ func (k *entryCommands[E]) update(example string) *cobra.Command {
 		})
 	})
 	f.register(cmd)
-	cmd.Flags().BoolVar(&o.Create, "create", false, "create the entry where it is missing")
+	cmd.Flags().BoolVar(&o.Create, "create", false, "create the topic or consumer group if it does not exist")
 	etagFlag(cmd, &o.Etag)
 	return k.describe(cmd, example, &o)
 }
@@ -262,5 +262,6 @@ func (k *entryCommands[E]) deleted(c *adminAPI, name string, brokers []string) e
 }
 
 func etagFlag(cmd *cobra.Command, etag *uint64) {
-	cmd.Flags().Uint64Var(etag, "if-etag", 0, "only while it has this `etag` (-o json shows it)")
+	cmd.Flags().Uint64Var(etag, "if-etag", 0,
+		"make the change only if the entry still has this `etag`, which -o json shows")
 }

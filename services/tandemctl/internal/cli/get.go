@@ -33,7 +33,7 @@ type readFlags struct {
 func (f *readFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefault int) {
 	fs := cmd.Flags()
 	f.registerOutput(cmd, maxUsage, maxDefault)
-	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues of the topic")
+	fs.Int32Var(&f.queue, "queue", -1, "`id` of the queue to read; -1 reads all queues of the topic")
 	fs.StringVar(&f.from, "from", from,
 		"queue `offset` to begin with: first (or earliest), last, next (or latest), a number, or -N for the last N")
 	offer(cmd, "from", "first", "last", "next")
@@ -60,10 +60,11 @@ func topicWords(topic string) string {
 // registerOutput adds the flags that do not name a position.
 func (f *readFlags) registerOutput(cmd *cobra.Command, maxUsage string, maxDefault int) {
 	fs := cmd.Flags()
-	fs.StringVarP(&f.topic, "topic", "t", "", "topic")
-	fs.StringVar(&f.filter, "filter", "", "tag `expression`: * or tags joined by ||")
+	fs.StringVarP(&f.topic, "topic", "t", "", "name of the topic")
+	fs.StringVar(&f.filter, "filter", "",
+		"read only messages whose tag matches this `expression`: tags joined by ||, or * for all")
 	fs.IntVar(&f.max, "max", maxDefault, maxUsage)
-	fs.BoolVar(&f.raw, "raw", false, "only the bodies, one a line")
+	fs.BoolVar(&f.raw, "raw", false, "print only the bodies, one per line")
 	fs.BoolVar(&f.full, "full", false, "do not shorten bodies")
 }
 
@@ -134,9 +135,9 @@ func (a *app) getCommand() *cobra.Command {
 			return a.get(cmd.Context(), &f)
 		},
 	}
-	f.register(cmd, "first", "messages at most of each queue, or of a search", 32)
+	f.register(cmd, "first", "print at most this many messages of each queue, or of a search", 32)
 	k.register(cmd)
-	cmd.Flags().Int64Var(&offset, "offset", -1, "offset in the log, bytes, at which a record starts")
+	cmd.Flags().Int64Var(&offset, "offset", -1, "read the message that starts at this byte offset of the commit log")
 	return cmd
 }
 

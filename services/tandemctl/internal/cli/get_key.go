@@ -20,16 +20,18 @@ type keyFlags struct {
 func (k *keyFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&k.key, "key", "", "find the messages of the topic that have this `key`, newest first")
-	fs.StringVar(&k.id, "id", "", "find the message with this `id`, in any topic, and show its state in each group")
-	k.timeFlags.register(cmd, "store")
+	fs.StringVar(&k.id, "id", "",
+		"find the message with this `id`, in any topic, and show its state in each consumer group")
+	k.timeFlags.register(cmd, "messages")
 }
 
 // timeFlags bound a search.
 type timeFlags struct{ since, until string }
 
 func (t *timeFlags) register(cmd *cobra.Command, of string) {
-	cmd.Flags().StringVar(&t.since, "since", "", "earliest "+of+" `time`, as 2026-01-31T12:00:00Z or 2h (ago)")
-	cmd.Flags().StringVar(&t.until, "until", "", "latest "+of+" `time`")
+	cmd.Flags().StringVar(&t.since, "since", "", "only "+of+" stored at or after this `time`, "+
+		"such as 2026-01-31T12:00:00Z or 2h (ago)")
+	cmd.Flags().StringVar(&t.until, "until", "", "only "+of+" stored up to this `time`, written as for --since")
 }
 
 // bounds returns the zero time for a flag that is not given.

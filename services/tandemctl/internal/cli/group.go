@@ -74,22 +74,25 @@ type groupFlags struct {
 func (f *groupFlags) register(cmd *cobra.Command) {
 	f.lite.register(cmd)
 	fs := cmd.Flags()
-	fs.BoolVar(&f.consume, "consume-enable", true, "the consumer group may consume")
+	fs.BoolVar(&f.consume, "consume-enable", true, "allow the consumer group to receive messages")
 	fs.StringSliceVar(&f.forbidden, "forbidden-topics", nil,
-		"all `topics` that its classic push consumers may not read, with commas; \"\" lifts all")
-	fs.BoolVar(&f.fromMin, "from-min", true, "the consumer group may begin at the first message")
-	fs.BoolVar(&f.broadcast, "broadcast", true, "the consumer group may broadcast")
-	fs.BoolVar(&f.notify, "notify", true, "members are notified when other members come or go")
-	fs.BoolVar(&f.orderly, "orderly", false, "the consumer group consumes in order")
-	fs.Int32Var(&f.retryQueues, "retry-queues", 1, "queues of the retry topic, 0 to 65535")
-	fs.Int32Var(&f.retries, "retry-max-times", 16, "retries of a message; -1 means no limit")
-	fs.Int32Var(&f.timeout, "consume-timeout", 15, "`minutes` that a message may take")
-	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ 5's `bits`")
-	fs.Int64Var(&f.broker, "broker-id", 0, "`id` of the broker that serves the group")
-	fs.Int64Var(&f.slowBroker, "slow-broker-id", 1, "`id` of the broker that serves it where it is slow")
+		"`topics` that the group's classic push consumers may not read, separated by commas; \"\" clears the list")
+	fs.BoolVar(&f.fromMin, "from-min", true, "RocketMQ's consumeFromMinEnable, which Tandem only stores")
+	fs.BoolVar(&f.broadcast, "broadcast", true, "RocketMQ's consumeBroadcastEnable, which Tandem only stores")
+	fs.BoolVar(&f.notify, "notify", true, "RocketMQ's notifyConsumerIdsChangedEnable, which Tandem only stores")
+	fs.BoolVar(&f.orderly, "orderly", false, "deliver the messages of each queue in order")
+	fs.Int32Var(&f.retryQueues, "retry-queues", 1, "number of queues of the group's retry topic, 0 to 65535")
+	fs.Int32Var(&f.retries, "retry-max-times", 16, "how often a failed message is retried; -1 means no limit")
+	fs.Int32Var(&f.timeout, "consume-timeout", 15, "`minutes` that a consumer may take to handle a message")
+	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "`bits` of RocketMQ 5's groupSysFlag, which Tandem only stores")
+	fs.Int64Var(&f.broker, "broker-id", 0,
+		"`id` of the node to consume from (RocketMQ's brokerId), which Tandem only stores")
+	fs.Int64Var(&f.slowBroker, "slow-broker-id", 1,
+		"`id` of the node for slow consumers (RocketMQ's whichBrokerWhenConsumeSlowly), which Tandem only stores")
 	fs.StringVar(&f.retryPolicy, "retry-policy", "", "RocketMQ 5's retry policy, a `JSON` object")
 	fs.StringArrayVar(&f.attributes, "attribute", nil,
-		"RocketMQ 5's attribute as `name=value`, may be given again; update replaces all but a lite binding")
+		"RocketMQ 5 attribute as `name=value`; may be repeated; an update removes all other attributes, "+
+			"except a lite group's parent topic and mode")
 }
 
 const groupObeys = `Consumers get no messages while --consume-enable is false.
@@ -104,7 +107,8 @@ The flags --priority-factor and --lite-* set attributes, and keep the other attr
 wildcard group, unless the command names these settings or the parent topic.
 
 Classic push consumers get no messages of --forbidden-topics. As in RocketMQ, other consumers still
-get them. All other settings are only stored for RocketMQ.`
+get them. Classic consumers also use --retry-queues. All other settings are only stored for
+RocketMQ.`
 
 func (f *groupFlags) entry(cmd *cobra.Command, name string) (g *config.Group, fields []string, err error) {
 	g = &config.Group{Name: name}

@@ -20,9 +20,10 @@ func (a *app) ledgerCommand() *cobra.Command {
 	cmd := a.parent(&cobra.Command{
 		Use:   "ledger",
 		Short: "Use and administer a ledger, a replicated log that messaging does not need",
-		Long: "A ledger is one log that a group of nodes keeps: they elect a leader, which takes appends; an entry counts when a\n" +
-			"majority has it. Name all nodes with --addr, so that the leader is found.\n\n" +
-			"New here? Run `tandemctl playground --ledger` and do what it says.",
+		Long: "A ledger is a log that a group of nodes replicates. The nodes elect a leader, which accepts appends.\n" +
+			"An entry is committed when a majority of the nodes has it. Name all nodes with --addr, so that the\n" +
+			"leader is found.\n\n" +
+			"To try it out, run `tandemctl playground --ledger` and follow its output.",
 		Example: "  tandemctl ledger append hello\n" +
 			"  tandemctl ledger get --from first\n" +
 			"  tandemctl ledger status -w",

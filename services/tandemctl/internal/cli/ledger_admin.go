@@ -19,9 +19,11 @@ func (a *app) ledgerTransferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer [ID]",
 		Short: "Hand leadership over to a member, or to the follower that has most of the log",
-		Long: "Hand leadership over: the leader takes no appends for the moment that the member needs to have all of its log, then\n" +
-			"the member is elected. Nothing is lost; appends that came meanwhile are tried again by their clients. A member that\n" +
-			"is far behind, silent, or without a vote is refused; to one that leads already nothing is done.",
+		Long: "Hand leadership over to the member ID, or to the follower that has most of the log. The leader\n" +
+			"pauses appends until that member has its whole log, and then the member is elected. No entry is\n" +
+			"lost, and clients retry the appends that arrive during the pause.\n\n" +
+			"The command refuses a member that is far behind, does not answer, or has no vote. If the member is\n" +
+			"the leader already, nothing changes.",
 		Example: "  tandemctl ledger transfer\n" +
 			"  tandemctl ledger transfer n1",
 		ValidArgsFunction: a.completeMembers,
@@ -74,17 +76,20 @@ func (a *app) ledgerBootstrapCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "bootstrap",
-		Short: "Make a brand-new group of the members that the first node of --addr is configured with",
-		Long: "Make a new group. All members must run, answer, and hold nothing. It may be repeated until it has been done.\n\n" +
-			"It is for a new group only, never for one that lost members: a node that lost its disk comes back by itself and gets\n" +
-			"the log from the others, but would forget here what it had promised them. Where a majority has lost its disks, what\n" +
-			"was acknowledged can be gone, and `ledger recover` makes a new group of what is left.",
+		Short: "Initialize a new ledger group, with the members that the first node of --addr is configured with",
+		Long: "Initialize a new ledger group. All members must be running, reachable and empty. You can repeat the\n" +
+			"command until it succeeds.\n\n" +
+			"Never use it for an existing group that has lost members. A node that has lost its disk rejoins by\n" +
+			"itself and copies the log from the others, whereas a bootstrap would make it ignore the votes that\n" +
+			"it gave before. If a majority has lost its disks, acknowledged entries may be gone. In that case,\n" +
+			"`ledger recover` makes a new group from the remaining data.",
 		Example: "  tandemctl ledger bootstrap --addr 10.0.0.1:20911\n" +
 			"  tandemctl ledger bootstrap --members n0,n1,n2 --yes",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ledgerBootstrap(cmd.Context(), want, yes) },
 	}
-	cmd.Flags().StringSliceVar(&want, "members", nil, "`ids` of all members, as a check; empty: those that the node is configured with")
+	cmd.Flags().StringSliceVar(&want, "members", nil,
+		"fail unless the node is configured with exactly these member `ids`")
 	yesFlag(cmd, &yes)
 	return cmd
 }

@@ -30,10 +30,12 @@ func (a *app) ledgerAppendCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "append [BODY...]",
 		Short: "Append entries and print the index of each",
-		Long: "Append one entry whose body is the arguments, or all of stdin when there are none;\n" +
-			"with -f one entry for each line of a file (- is stdin). It is tried again until --timeout, and stored exactly once.\n" +
-			"If the leader records a trace of an append, the trace id is printed on stderr.\n\n" +
-			"An entry is there to stay once its index is printed. Exit code 1 with APPEND_UNKNOWN: it may be stored, now or later.",
+		Long: "Append one entry whose body is the arguments, or all of stdin if there are no arguments. With -f the\n" +
+			"command appends one entry for each line of a file (- is stdin). Each append is retried until\n" +
+			"--timeout, and is stored exactly once. If the leader records a trace of an append, the trace id is\n" +
+			"printed on stderr.\n\n" +
+			"An entry is committed once its index is printed. Exit code 1 with APPEND_UNKNOWN means that the\n" +
+			"entry may be stored, now or later.",
 		Example: "  tandemctl ledger append hello\n" +
 			"  tandemctl ledger append --count 100000 --number --stream --quiet load\n" +
 			"  seq 1000 | tandemctl ledger append -f - --batch 100",
@@ -41,12 +43,13 @@ func (a *app) ledgerAppendCommand() *cobra.Command {
 	}
 	fs := cmd.Flags()
 	fs.StringVarP(&f.file, "file", "f", "", "append each line of this `file`; - is stdin")
-	fs.IntVar(&f.count, "count", 1, "append the entry this often")
-	fs.BoolVar(&f.number, "number", false, "end each body with its number")
+	fs.IntVar(&f.count, "count", 1, "append the entry this many times")
+	fs.BoolVar(&f.number, "number", false, "add a running number to the end of each body")
 	fs.IntVar(&f.batch, "batch", 0, "append this many entries in one call")
 	fs.BoolVar(&f.stream, "stream", false, "append over one stream, without waiting for one entry before the next")
-	fs.BoolVar(&f.noKey, "no-key", false, "without an idempotence key: what may be stored already is not sent again")
-	fs.Int32Var(&f.channel, "channel", 0, "user field, stored with each entry")
+	fs.BoolVar(&f.noKey, "no-key", false,
+		"append without idempotence keys, so that an append with an unknown outcome is not retried")
+	fs.Int32Var(&f.channel, "channel", 0, "number for your own use, which is stored with each entry")
 	fs.BoolVar(&f.trace, "trace", false,
 		"have the nodes record a trace of each call, or of a stream's first requests, whatever their sampleRatio")
 	fs.BoolVarP(&f.quiet, "quiet", "q", false, "print only the totals at the end")

@@ -24,9 +24,9 @@ func (a *app) ledgerBenchCommand() *cobra.Command {
 	f := ledgerBenchFlags{size: 1 << 10}
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Append random entries as fast as the group takes them, and say how fast that is",
-		Long: "Append random entries for a while and print entries and bytes a second and the time from call to acknowledgement.\n" +
-			"The entries stay in the log.",
+		Short: "Measure how fast the ledger group accepts appends",
+		Long: "Append random entries for a while. Then print the entries and bytes per second, and the latency from\n" +
+			"each call to its acknowledgement. The entries stay in the log.",
 		Example: "  tandemctl ledger bench\n" +
 			"  tandemctl ledger bench --stream --size 256 --for 30s\n" +
 			"  tandemctl ledger bench --callers 64 --batch 16",
@@ -34,12 +34,12 @@ func (a *app) ledgerBenchCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ledgerBench(cmd.Context(), &f) },
 	}
 	fs := cmd.Flags()
-	fs.IntVar(&f.Callers, "callers", 16, "calls, or streams, at the same time")
-	fs.Var(&f.size, "size", "`size` of a body")
-	fs.IntVar(&f.Batch, "batch", 0, "entries in one call")
-	fs.BoolVar(&f.Stream, "stream", false, "over streams")
-	fs.BoolVar(&f.NoKey, "no-key", false, "without idempotence keys")
-	fs.DurationVar(&f.For, "for", 10*time.Second, "how long")
+	fs.IntVar(&f.Callers, "callers", 16, "number of calls or streams that run at the same time")
+	fs.Var(&f.size, "size", "`size` of each body")
+	fs.IntVar(&f.Batch, "batch", 0, "append this many entries in one call")
+	fs.BoolVar(&f.Stream, "stream", false, "append over streams instead of separate calls")
+	fs.BoolVar(&f.NoKey, "no-key", false, "append without idempotence keys")
+	fs.DurationVar(&f.For, "for", 10*time.Second, "how long the benchmark runs")
 	yesFlag(cmd, &f.yes)
 	return cmd
 }

@@ -12,27 +12,28 @@ import (
 func (a *app) ledgerMemberCommand() *cobra.Command {
 	cmd := a.parent(&cobra.Command{
 		Use:   "member",
-		Short: "List, add, promote, remove and replace members while the group serves",
-		Long: "Change the members of a group, one at a time, while it serves. A new node is started with group, selfId,\n" +
-			"listen and an empty folder: no peers, no bootstrap. It is added as a non-voter, copies the log, and is then\n" +
-			"promoted.\n\n" +
-			"After the first change the group takes its members from the log. Keep `peers` current all the same, because\n" +
-			"`ledger recover` needs it. Versions before 0.3.0 cannot join such a group or open its data directories.",
+		Short: "List, add, promote, remove and replace members of a running ledger group",
+		Long: "Change the members of a running ledger group, one at a time. Start a new node with an empty folder\n" +
+			"and the settings group, selfId and listen. Do not set peers, and do not bootstrap it. The node is\n" +
+			"added as a non-voter, copies the log, and is then promoted to a voter.\n\n" +
+			"After the first change the group takes its members from the log. Keep `peers` current all the same,\n" +
+			"because `ledger recover` needs it. Versions before 0.3.0 cannot join such a group or open its data\n" +
+			"directories.",
 		Example: "  tandemctl ledger member list\n" +
 			"  tandemctl ledger member replace n0 n3 10.0.0.4:20911",
 	})
 	var yes bool
-	remove := a.memberCommand("remove ID", "n0", "Remove a member; a leader hands over first",
+	remove := a.memberCommand("remove ID", "n0", "Remove a member; if it is the leader, it first hands leadership over",
 		func(ctx context.Context, m *memberChanges, args []string) error { return m.remove(ctx, args[0], yes) })
 	replace := a.memberCommand("replace OLD_ID NEW_ID ADDRESS", "n0 n3 10.0.0.4:20911",
-		"Add a node, wait until it has caught up, promote it and remove another; repeat it to go on after an interruption",
+		"Replace a member with a new node, once that has caught up; repeat the command after an interruption",
 		func(ctx context.Context, m *memberChanges, args []string) error {
 			return m.replace(ctx, args[0], args[1], args[2], yes)
 		})
 	yesFlag(remove, &yes)
 	yesFlag(replace, &yes)
 	cmd.AddCommand(
-		a.memberCommand("list", "", "Show the members, their roles and how far each is",
+		a.memberCommand("list", "", "Show the members, their roles and how much of the log each has",
 			func(_ context.Context, m *memberChanges, _ []string) error { return m.show() }),
 		a.memberCommand("add ID ADDRESS", "n3 10.0.0.4:20911", "Add an empty node as a non-voter; it begins to copy the log",
 			func(ctx context.Context, m *memberChanges, args []string) error {
@@ -42,7 +43,7 @@ func (a *app) ledgerMemberCommand() *cobra.Command {
 			func(ctx context.Context, m *memberChanges, args []string) error { return m.promote(ctx, args[0]) }),
 		remove, replace,
 		a.memberCommand("update ID ADDRESS", "n1 10.0.0.9:20911",
-			"Give the new address of a member that has moved with its folder",
+			"Change the address of a member that has moved and kept its data",
 			func(ctx context.Context, m *memberChanges, args []string) error {
 				return m.change(ctx, ledger.UpdateMember, args[0], args[1])
 			}))

@@ -27,9 +27,10 @@ func (f *ledgerReadFlags) register(cmd *cobra.Command, from, maxUsage string, ma
 	fs.StringVar(&f.from, "from", from,
 		"`index` to begin with: first (or earliest), next (or latest), a number, or -N for the last N")
 	fs.IntVar(&f.max, "max", maxDefault, maxUsage)
-	fs.BoolVar(&f.raw, "raw", false, "only the bodies, one a line; nothing for entries without a body")
+	fs.BoolVar(&f.raw, "raw", false, "print only the bodies, one per line, and skip entries without a body")
 	fs.BoolVar(&f.full, "full", false, "do not shorten bodies")
-	fs.BoolVar(&f.local, "local", false, "what the first node of --addr that answers knows to be committed, without asking the leader")
+	fs.BoolVar(&f.local, "local", false,
+		"read from the first node of --addr that answers, without asking the leader; new entries may be missing")
 	offer(cmd, "from", "first", "next")
 }
 
@@ -62,8 +63,9 @@ func (a *app) ledgerGetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get [INDEX]",
 		Short: "Read the entry at an index, or entries from an index on",
-		Long: "Read committed entries: everything that was acknowledged to anybody before the call, whichever node answers;\n" +
-			"with --local what that node knows, which may be less.",
+		Long: "Read committed entries. The result includes every entry that was acknowledged before the call,\n" +
+			"whichever node answers. With --local, the node does not ask the leader, so the newest entries may be\n" +
+			"missing.",
 		Example: "  tandemctl ledger get 17\n" +
 			"  tandemctl ledger get --from 100 --max 5\n" +
 			"  tandemctl ledger get --from -3 --raw",
@@ -78,7 +80,7 @@ func (a *app) ledgerGetCommand() *cobra.Command {
 			return usagef("ledger get takes one index; --from and --max read several")
 		},
 	}
-	f.register(cmd, "first", "entries at most", 32)
+	f.register(cmd, "first", "print at most this many entries", 32)
 	return cmd
 }
 
@@ -135,13 +137,14 @@ func (a *app) ledgerTailCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tail",
 		Short: "Follow the log: print each new entry until Ctrl-C",
-		Long:  "Follow the log. When the connection breaks it goes on from the next entry, at another address if --addr names several.",
+		Long: "Print each new entry of the log until Ctrl-C. If the connection breaks, the command continues with\n" +
+			"the next entry, at another address if --addr names several.",
 		Example: "  tandemctl ledger tail\n" +
 			"  tandemctl ledger tail --from first --max 100 --raw",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ledgerTail(cmd.Context(), &f) },
 	}
-	f.register(cmd, "next", "end after this many entries; 0: never", 0)
+	f.register(cmd, "next", "stop after this many entries; 0 means no limit", 0)
 	return cmd
 }
 

@@ -18,10 +18,13 @@ import (
 
 func (a *app) ledgerStatusCommand() *cobra.Command {
 	return statusCommand(&cobra.Command{
-		Short: "Show the group as each node of --addr sees it: roles, terms, and what the leader does about each follower",
-		Long: "Show the group as each node of --addr sees it. Lines with ! say what is wrong now, those with -> what to do.\n\n" +
-			"Exit code 0: all nodes answer, have a leader and a vote, and the leader reaches every member. 1: anything else, such as a group\n" +
-			"without a leader, or one that was never bootstrapped. 2: wrong command line. With -w it is 0 after Ctrl-C.",
+		Short: "Show the role and the term of each ledger node, and the progress of each follower",
+		Long: "Show the ledger group as each node of --addr sees it. Lines that begin with ! name a problem, and\n" +
+			"lines with -> say what to do.\n\n" +
+			"Exit code 0 means that all nodes answer, know a leader and can vote, and that the leader reaches\n" +
+			"every member. Exit code 1 means any other state, such as a group that has no leader or was never\n" +
+			"bootstrapped. Exit code 2 means that the command line is wrong. With -w the exit code is 0 after\n" +
+			"Ctrl-C.",
 		Example: "  tandemctl ledger status --addr 127.0.0.1:20911,127.0.0.1:20921,127.0.0.1:20931\n" +
 			"  tandemctl ledger status -w",
 	}, func(ctx context.Context, every time.Duration) error {

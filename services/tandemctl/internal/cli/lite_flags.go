@@ -89,12 +89,14 @@ func (f *liteGroupFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.parent, parentFlag, "",
 		"make it a lite group, whose members subscribe to lite topics of this `topic`; \"\" undoes that")
-	fs.BoolVar(&f.exclusive, exclusiveFlag, false, "a new subscriber takes a lite topic from the earlier one")
-	fs.BoolVar(&f.wildcard, wildcardFlag, false, "the members get all lite topics of the parent, without subscribing")
+	fs.BoolVar(&f.exclusive, exclusiveFlag, false,
+		"allow one subscriber for each lite topic, so that a new subscriber replaces the previous one")
+	fs.BoolVar(&f.wildcard, wildcardFlag, false,
+		"deliver all lite topics of the parent topic to the members, without subscriptions")
 	fs.Int32Var(&f.quota, quotaFlag, rocketmq.DefaultLiteQuota,
 		"`number` of lite topics that a member may subscribe to; -1 means no limit")
 	fs.Int32Var(&f.factor, factorFlag, rocketmq.MaxPriorityFactor,
-		"`percentage` of receives that go by priority; the others take all priorities in turn")
+		"`percentage` of receive calls that take the highest priority first; the rest take all priorities in turn")
 }
 
 func (f *liteGroupFlags) check(cmd *cobra.Command, all map[string]string) error {

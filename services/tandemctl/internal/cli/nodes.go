@@ -66,8 +66,8 @@ func statusCommand(cmd *cobra.Command, run func(ctx context.Context, every time.
 		}
 		return run(cmd.Context(), interval)
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show it again and again until Ctrl-C")
-	cmd.Flags().DurationVar(&interval, "interval", interval, "`time` between two showings with -w")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the output until Ctrl-C")
+	cmd.Flags().DurationVar(&interval, "interval", interval, "`time` between two refreshes with -w")
 	return cmd
 }
 

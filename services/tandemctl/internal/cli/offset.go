@@ -130,7 +130,7 @@ func (a *app) offsetLagCommand() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.offsetLag(cmd.Context(), &f, least) },
 	}
 	a.groupAndTopic(cmd, &f, "only this consumer group", "only topics with this prefix")
-	cmd.Flags().Int64Var(&least, "min", 0, "only where at least so many `messages` are left")
+	cmd.Flags().Int64Var(&least, "min", 0, "show only the rows with a lag of at least this many `messages`")
 	return a.localFlag(cmd)
 }
 
@@ -213,10 +213,10 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 			})
 		},
 	}
-	a.groupAndTopic(cmd, &f, "consumer group", "topic")
-	cmd.Flags().Int32Var(&f.queue, "queue", 0, "queue `id`")
+	a.groupAndTopic(cmd, &f, "consumer group", "name of the topic")
+	cmd.Flags().Int32Var(&f.queue, "queue", 0, "`id` of the queue")
 	cmd.Flags().Int64Var(&offset, "offset", 0, "the next queue `offset` to be consumed")
-	cmd.Flags().BoolVar(&durable, "durable", false, "wait until it is on the master's disk")
+	cmd.Flags().BoolVar(&durable, "durable", false, "wait until the offset is on the master's disk")
 	return cmd
 }
 
@@ -244,12 +244,14 @@ func (a *app) offsetResetCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.offsetReset(cmd, &f) },
 	}
-	a.groupAndTopic(cmd, &f.offsetFlags, "consumer group", "topic")
+	a.groupAndTopic(cmd, &f.offsetFlags, "consumer group", "name of the topic")
 	fs := cmd.Flags()
-	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues")
+	fs.Int32Var(&f.queue, "queue", -1, "`id` of the queue to reset; -1 resets all queues")
 	fs.StringVar(&f.lite, liteTopicFlag, "", "only the lite topic of this `name`; --topic names its parent")
 	fs.StringVar(&f.to, "to", "", "`place` to continue at: first (or earliest), next (or latest), or a queue offset")
-	fs.StringVar(&f.time, "time", "", "go on at the first message stored at or after this `time`: 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970")
+	fs.StringVar(&f.time, "time", "",
+		"continue at the first message stored at or after this `time`: 2h (ago), 2026-05-01T12:00:00Z, "+
+			"or milliseconds since 1970")
 	yesFlag(cmd, &f.yes)
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	cmd.MarkFlagsMutuallyExclusive("to", "time")

@@ -64,30 +64,41 @@ func (a *app) playgroundCommand() *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.IntVar(&f.Slaves, "slaves", 2, "slaves, 0 to 8; without this flag as many as --dir has")
-	fs.IntVar(&f.Acks, "acks", 1, "slaves that must confirm a send")
+	fs.IntVar(&f.Slaves, "slaves", 2,
+		"number of slaves, 0 to 8; an existing --dir keeps its number unless you give this flag")
+	fs.IntVar(&f.Acks, "acks", 1, "number of slaves that must confirm a send")
 	fs.BoolVar(&f.Async, "async", false,
 		"use an asynchronous master, whose sends wait for no slave; implied by --slaves 0")
 	fs.BoolVar(&f.NoFailover, "no-failover", false, "turn automatic failover off: a slave becomes master only by promote")
-	fs.BoolVar(&f.Witness, "witness", false, "a pair with a witness; without this flag as --dir has it")
-	fs.BoolVar(&f.Archive, "archive", false, "archive into a folder; without this flag as --dir has it")
-	fs.StringVar(&f.Dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
+	fs.BoolVar(&f.Witness, "witness", false,
+		"start a master, one slave and a witness; an existing --dir remembers this setting")
+	fs.BoolVar(&f.Archive, "archive", false,
+		"archive the commit log into a folder; an existing --dir remembers this setting")
+	fs.StringVar(&f.Dir, "dir", "",
+		"`folder` for data, configuration files and logs; the default is a new temporary folder")
 	fs.StringVar(&f.From, "from", "", "begin with a copy of this `store` folder that RocketMQ (or Tandem) wrote")
 	fs.BoolVar(&anyPorts, "any-ports", false, "take random ports, and leave the usual ones to other programs")
-	fs.BoolVar(&f.Broker, "broker", false, "one process for each node: its storage, config sync node and proxy")
-	fs.StringVar(&f.BrokerBin, "broker-bin", "", "the broker `binary`; empty: beside tandemctl, or in PATH")
+	fs.BoolVar(&f.Broker, "broker", false,
+		"run each node as one process that contains its storage, its config sync and a proxy")
+	fs.StringVar(&f.BrokerBin, "broker-bin", "",
+		"path of the broker `binary`; by default it is looked up beside tandemctl, then in PATH")
 	fs.BoolVar(&f.Traces, "traces", false, "record traces, and serve a console that shows them")
 	fs.BoolVar(&f.Rights, "rights", false, "enforce ACLs, and create an admin account")
-	fs.BoolVar(&f.Ledger, "ledger", false, "a ledger's group of three nodes instead of storages")
-	fs.StringVar(&f.LedgerBin, "ledger-bin", "", "the ledger `binary`; empty: beside tandemctl, or in PATH")
+	fs.BoolVar(&f.Ledger, "ledger", false, "start a ledger of three nodes instead of a broker group")
+	fs.StringVar(&f.LedgerBin, "ledger-bin", "",
+		"path of the ledger `binary`; by default it is looked up beside tandemctl, then in PATH")
 	fs.BoolVar(&f.NoConfigSync, "no-configsync", false, "start only storages, without topics, consumer groups and offsets")
-	fs.StringVar(&f.ConfigSyncBin, "configsync-bin", "", "the configsync `binary`; empty: beside tandemctl, or in PATH")
-	fs.BoolVar(&f.NoProxy, "no-proxy", false, "no endpoint for RocketMQ's clients")
-	fs.StringVar(&f.ProxyBin, "proxy-bin", "", "the proxy `binary`; by default it lies beside the storage binary")
-	fs.StringVar(&f.StorageBin, "storage-bin", "", "the storage `binary`; empty: beside tandemctl, or in PATH")
-	fs.DurationVar(&f.ReadyTimeout, "ready-timeout", time.Minute, "longest `time` until the nodes are in sync")
-	fs.DurationVar(&runsFor, "for", 0, "stop after this `time`; 0: at Ctrl-C")
-	fs.Int64Var(&f.FileSize, "file-size", 64<<20, "`bytes` of a log file where none exists yet; a message must fit in one")
+	fs.StringVar(&f.ConfigSyncBin, "configsync-bin", "",
+		"path of the configsync `binary`; by default it is looked up beside tandemctl, then in PATH")
+	fs.BoolVar(&f.NoProxy, "no-proxy", false, "start no proxy, so that RocketMQ's clients cannot connect")
+	fs.StringVar(&f.ProxyBin, "proxy-bin", "",
+		"path of the proxy `binary`; by default it is looked up beside the storage binary")
+	fs.StringVar(&f.StorageBin, "storage-bin", "",
+		"path of the storage `binary`; by default it is looked up beside tandemctl, then in PATH")
+	fs.DurationVar(&f.ReadyTimeout, "ready-timeout", time.Minute, "longest `time` to wait until the nodes are in sync")
+	fs.DurationVar(&runsFor, "for", 0, "stop after this `time`; 0 runs until Ctrl-C")
+	fs.Int64Var(&f.FileSize, "file-size", 64<<20,
+		"size in `bytes` of each file of a new log; a message must fit into one file")
 	return cmd
 }
 

@@ -114,7 +114,7 @@ func (a *app) watchTopic(ctx context.Context, n admin.Nodes, m *client.Message, 
 func (f *putFlags) registerKind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.kind.Priority, "priority", "",
-		"`number` from 0 on, for a topic of the type PRIORITY; a larger one is more urgent")
+		"priority in a topic of the type PRIORITY, as a `number` from 0; a larger number is more urgent")
 	fs.StringVar(&f.kind.LiteTopic, liteTopicFlag, "", "`name` of the lite topic, for a topic of the type LITE")
 }
 

@@ -26,7 +26,7 @@ func (a *app) queuesCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVarP(&topic, "topic", "t", "", "only this topic")
-	cmd.Flags().BoolVar(&wide, "wide", false, "do not shorten topics; without a terminal they never are")
+	cmd.Flags().BoolVar(&wide, "wide", false, "do not shorten long topic names to fit the terminal")
 	return cmd
 }
 

@@ -26,10 +26,10 @@ func (a *app) rangeCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.copyRange(cmd.Context(), &f) },
 	}
-	cmd.Flags().Int64Var(&f.from, "from", 0, "first `offset`, bytes")
-	cmd.Flags().Int64Var(&f.to, "to", 0, "`offset` behind the last byte; 0: the end of the log")
+	cmd.Flags().Int64Var(&f.from, "from", 0, "`offset` of the first byte to copy")
+	cmd.Flags().Int64Var(&f.to, "to", 0, "stop before this `offset`; 0 copies up to the end of the log")
 	cmd.Flags().StringVarP(&f.file, "file", "f", "", "write to this new `file` instead of stdout")
-	cmd.Flags().BoolVar(&f.force, "force", false, "write to a terminal, or over a file that exists")
+	cmd.Flags().BoolVar(&f.force, "force", false, "allow writing to a terminal, or overwriting an existing file")
 	return cmd
 }
 

@@ -25,12 +25,14 @@ func (a *app) repairCommand() *cobra.Command {
 	var f repairFlags
 	cmd := &cobra.Command{
 		Use:   "repair NODE --from PEER",
-		Short: "Replace a node's damaged records by another node's bytes",
-		Long: "Scrub the node, fetch what is damaged from a peer with the same history, check it on arrival, and write it in place.\n" +
-			"The bytes that stood there are kept below repair/ in the node's folder. Queue units are mended from the node's own log.\n" +
-			"A range whose history differs in the peer, or that is damaged there too, is left as it is; then the exit code is 1.\n\n" +
-			"With --range nothing is searched for: the records in that range are replaced by the peer's, also where both seem sound.\n" +
-			"That is for a difference that `tandemctl verify` shows and scrub does not: you say which node is right.",
+		Short: "Replace a node's damaged records with intact copies from another node",
+		Long: "Find the damaged records of NODE, as `tandemctl scrub` does, and replace them with checked copies\n" +
+			"from PEER. The replaced bytes are kept in the folder repair/ of the node's data directory. Damaged\n" +
+			"queue entries are rebuilt from the node's own commit log. A range stays unchanged if PEER has a\n" +
+			"different history there, or is damaged there too. The exit code is then 1.\n\n" +
+			"With --range, the command does not search for damage. It replaces the records in that range with\n" +
+			"PEER's records, even if both look intact. Use this for a difference that `tandemctl verify` shows\n" +
+			"and scrub does not, when you know which node is right.",
 		Example: "  tandemctl repair 10.0.0.2:10911 --from 10.0.0.1:10911 --dry-run\n" +
 			"  tandemctl repair 10.0.0.2:10911 --from 10.0.0.1:10911 --range 4096-8192",
 		Args: oneNode,
@@ -41,10 +43,11 @@ func (a *app) repairCommand() *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&f.source, "from", "", "gRPC `address` of the node whose bytes are taken, as NODE reaches it")
-	fs.StringVar(&f.span, "range", "", "`first-end` offsets to replace, widened to whole records")
-	fs.BoolVar(&f.dryRun, "dry-run", false, "fetch and check, and change nothing")
-	fs.Int64Var(&f.rate, "rate", 0, "`bytes` of the log scrubbed in a second; 0: 67108864")
+	fs.StringVar(&f.source, "from", "", "gRPC `address` of the node to copy from, which NODE must be able to reach")
+	fs.StringVar(&f.span, "range", "",
+		"replace this range of offsets, written as `first-end`; it is widened to whole records")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "fetch and check the copies, but change nothing")
+	fs.Int64Var(&f.rate, "rate", 0, "check at most this many `bytes` of the log per second; 0 means 64 MiB")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even without a terminal")
 	return cmd
 }

@@ -34,8 +34,9 @@ func (a *app) rollbackReplayCommand() *cobra.Command {
 	var f replayFlags
 	cmd := &cobra.Command{
 		Use:   "replay NODE NAME",
-		Short: "Send the messages of a kept range to the master again",
-		Long: "Send the messages of a kept range again, in their order, to the master that NODE knows. They become\n" +
+		Short: "Send the messages of a truncated range to the master again",
+		Long: "Send the messages of a truncated range again, in their order, " +
+			"to the master that NODE knows. They become\n" +
 			"new messages with new offsets, and keep their topic, queue, properties and birth time. Each gets the\n" +
 			"property " + propOrigin + ", which says where it was kept.\n\n" +
 			"A message is skipped if the master has its " + propUniqKey + " after the truncated range, so the command can\n" +
@@ -49,7 +50,8 @@ func (a *app) rollbackReplayCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "only say what would be done")
 	yesFlag(cmd, &f.yes)
-	cmd.Flags().IntVar(&f.look, "look", 100_000, "look at `messages` of each queue after the truncated range for those that are there already; 0: put all")
+	cmd.Flags().IntVar(&f.look, "look", 100_000,
+		"search this many `messages` of each queue at the master for duplicates; 0 sends all without a search")
 	return cmd
 }
 

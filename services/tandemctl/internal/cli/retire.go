@@ -48,9 +48,11 @@ func (a *app) retireCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return a.retire(cmd, &f, args[0]) },
 	}
 	fs := cmd.Flags()
-	fs.BoolVar(&f.Force, "force", false, "also change FIFO topics of which messages wait: their order can break")
-	fs.BoolVar(&f.DryRun, "dry-run", false, "only show what would change, and what waits")
-	fs.BoolVar(&f.wait, "wait", false, "go on until it is done; give up after --timeout, if that is given")
+	fs.BoolVar(&f.Force, "force", false,
+		"also change FIFO topics that have unconsumed messages, which can break their order")
+	fs.BoolVar(&f.DryRun, "dry-run", false, "only show what would change, and which messages are not consumed yet")
+	fs.BoolVar(&f.wait, "wait", false,
+		"wait until the retirement or its --undo is complete; give up after --timeout, if that is given")
 	fs.BoolVar(&f.undo, "undo", false, "let the broker group take sends again")
 	yesFlag(cmd, &f.yes)
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "wait")

@@ -68,9 +68,10 @@ type ruleFlags struct {
 
 func (f *ruleFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringSliceVar(&f.actions, "action", nil, "`actions`: "+strings.Join(actionWords, ", "))
+	fs.StringSliceVar(&f.actions, "action", nil, "`actions` of the rule: "+strings.Join(actionWords, ", "))
 	fs.StringSliceVar(&f.resources, "resource", nil,
-		"`resources`: *, or Topic:, Group:, Cluster: or Ledger: with a name, a prefix* or *")
+		"`resources` of the rule, such as Topic:orders, Group:bill* or *; the types are Topic, "+
+			"Group, Cluster and Ledger")
 	offer(cmd, "action", actionWords...)
 }
 
@@ -78,7 +79,7 @@ var actionWords = []string{"Pub", "Sub", "Create", "Update", "Delete", "Get", "L
 
 func (f *ruleFlags) policyFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.byDefault, "default", false,
-		"a rule of the Default policy, which counts where no other matches")
+		"use the Default policy, whose rules apply only if no other rule matches")
 }
 
 // rules checks the flags before any node is called, and describes them.
@@ -127,8 +128,10 @@ func (a *app) grantCommand() *cobra.Command {
 	}
 	f.register(cmd)
 	f.policyFlag(cmd)
-	cmd.Flags().StringSliceVar(&f.sources, "source", nil, "only for callers at these IP `addresses` or ranges")
-	cmd.Flags().BoolVar(&f.deny, "deny", false, "deny instead, as an exception from a wider rule")
+	cmd.Flags().StringSliceVar(&f.sources, "source", nil,
+		"apply the rule only to callers from these IP `addresses` or ranges")
+	cmd.Flags().BoolVar(&f.deny, "deny", false,
+		"deny the actions instead of allowing them, as an exception to a wider rule")
 	return cmd
 }
 
@@ -137,10 +140,10 @@ func (a *app) revokeCommand() *cobra.Command {
 	var all, lift bool
 	cmd := &cobra.Command{
 		Use:   "revoke ACCOUNT",
-		Short: "Take actions out of an account's rules, and end the streams that needed them",
-		Long: "Take actions out of the rule on exactly this resource; without --action, remove that rule. If\n" +
-			"another rule still allows what was revoked, the command says so. It never allows more: a rule that\n" +
-			"denies is changed only with --lift-denial.",
+		Short: "Remove actions from an account's rules, and end the open streams that needed them",
+		Long: "Remove actions from the account's rule for exactly this resource. Without --action, remove the whole\n" +
+			"rule. If another rule still allows the revoked actions, the command says so. A deny rule is changed\n" +
+			"only with --lift-denial, so the account never gains rights by accident.",
 		Example: "  tandemctl rights revoke shop --action Pub --resource Topic:orders\n" +
 			"  tandemctl rights revoke audit --resource Topic:salaries --lift-denial\n" +
 			"  tandemctl rights revoke shop --all",
@@ -174,7 +177,7 @@ func (a *app) revokeCommand() *cobra.Command {
 	f.register(cmd)
 	f.policyFlag(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "remove all rules of the account")
-	cmd.Flags().BoolVar(&lift, "lift-denial", false, "also change a rule that denies, so that wider rules count again")
+	cmd.Flags().BoolVar(&lift, "lift-denial", false, "also change a deny rule, so that wider rules apply again")
 	return cmd
 }
 
@@ -280,6 +283,6 @@ func (a *app) explainCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&req.Action, "action", "", "the `action`, such as Pub")
 	cmd.Flags().StringVar(&req.Resource, "resource", "", "the `resource`, such as Topic:orders")
-	cmd.Flags().StringVar(&req.SourceIp, "source", "", "the caller's IP `address`; empty: 127.0.0.1")
+	cmd.Flags().StringVar(&req.SourceIp, "source", "", "IP `address` of the caller; the default is 127.0.0.1")
 	return cmd
 }

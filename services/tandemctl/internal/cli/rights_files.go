@@ -28,8 +28,8 @@ func (a *app) rightsExportCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "export [FILE]",
 		Short: "Write all accounts and rules to a file or stdout, as a backup or for rights.file",
-		Long: "Write all accounts and rules. Their secrets are sealed: the file is of use only together with the\n" +
-			"cluster key.",
+		Long: "Write all accounts and rules to FILE or to stdout. The secrets in the export are encrypted, so it\n" +
+			"can be used only together with the cluster key.",
 		Example: "  tandemctl rights export rights.json", Args: atMostOneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRights(cmd.Context(), func(r *config.Rights) error {
@@ -94,11 +94,12 @@ func (a *app) rightsImportCommand() *cobra.Command {
 	var f rightsImportFlags
 	cmd := &cobra.Command{
 		Use:   "import [FILE]",
-		Short: "Take accounts from a plain_acl.yml, a running RocketMQ 5 broker, or an export",
-		Long: "Take accounts with their secrets and rules: all, or after an error none. Accounts that exist stay as\n" +
-			"they are. FILE is RocketMQ 4's plain_acl.yml, an export, or a process's copy (tandem/rights); - is\n" +
-			"stdin. The rules decide as RocketMQ's did, and each difference is printed as a note. A value that\n" +
-			"has two readings is refused with its line.",
+		Short: "Import accounts from a plain_acl.yml, a running RocketMQ 5 broker, or an export",
+		Long: "Import accounts with their secrets and rules. After an error, no account is imported. Existing\n" +
+			"accounts stay unchanged. FILE is RocketMQ 4's plain_acl.yml, an export, or the copy that a server\n" +
+			"keeps in tandem/rights (- is stdin).\n\n" +
+			"The imported rules allow and deny the same as they did in RocketMQ, and each exception is printed as\n" +
+			"a note. An ambiguous value is refused with its line number.",
 		Example: "  tandemctl rights import conf/plain_acl.yml --dry-run\n" +
 			"  tandemctl rights import --from-broker 10.0.0.1:10911 --broker-credentials conf/tools.yml\n" +
 			"  tandemctl rights import rights.json --replace",
@@ -112,15 +113,16 @@ func (a *app) rightsImportCommand() *cobra.Command {
 	}
 	fs := cmd.Flags()
 	fs.StringVar(&f.broker, "from-broker", "",
-		"`address` of a broker of RocketMQ 5.3 or later; its passwords come in clear")
+		"import from the broker at this `address` (RocketMQ 5.3 or later); it sends the passwords unencrypted")
 	fs.StringVar(&f.credentials, "broker-credentials", "",
-		"`file` with accessKey and secretKey of a Super user there, as tools.yml")
+		"`file` with the accessKey and secretKey of a Super user of --from-broker, such as tools.yml")
 	fs.BoolVar(&f.replace, "replace", false,
-		"with an export: overwrite the accounts that exist, and delete those that it lacks")
+		"when importing an export, overwrite existing accounts, and delete the accounts that it lacks")
 	fs.BoolVar(&f.asWritten, "as-written", false,
-		"of a plain_acl.yml: take pub as PUB, 01234567 as this text and a* as a prefix, although RocketMQ does not")
+		"read a plain_acl.yml as it was meant, unlike RocketMQ: pub is PUB, 01234567 is text, and a* is a prefix")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only say what would change")
-	fs.BoolVarP(&f.yes, "yes", "y", false, "do not ask before --replace, or before an export that may undo changes")
+	fs.BoolVarP(&f.yes, "yes", "y", false,
+		"do not ask before --replace, or before importing an export that may undo later changes")
 	return cmd
 }
 

@@ -20,14 +20,15 @@ import (
 )
 
 func alsoFlag(cmd *cobra.Command, to *[]string) {
-	cmd.Flags().StringSliceVar(to, "also", nil, "`addresses` of further processes, such as ledgers that read rights.file")
+	cmd.Flags().StringSliceVar(to, "also", nil,
+		"also ask the servers at these `addresses`, such as ledgers that read rights.file")
 }
 
 func (a *app) rightsStatusCommand() *cobra.Command {
 	var also []string
 	cmd := &cobra.Command{
 		Use:     "status",
-		Short:   "Show each process's mode, version of the accounts and cluster keys; exit code 1 on a problem",
+		Short:   "Show the ACL mode, accounts version and cluster keys of each server; exit code 1 means a problem",
 		Example: "  tandemctl rights status",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -84,9 +85,9 @@ func (a *app) denialsCommand() *cobra.Command {
 	var since time.Duration
 	cmd := &cobra.Command{
 		Use:   "denials",
-		Short: "List what the processes have denied, or with rights.mode audit would have, and what grants it",
-		Long: "List the denials of all processes since they started, the latest first. Rights that were granted\n" +
-			"since are left out. The exit code is 1 if a process may have denials that are missing here.",
+		Short: "List the calls that ACLs have denied, or would deny in audit mode, and how to allow them",
+		Long: "List the calls that the servers have denied since they started, the latest first. Calls that a later\n" +
+			"grant has allowed are left out. The exit code is 1 if the list may be incomplete.",
 		Example: "  tandemctl rights denials\n  tandemctl rights denials --since 10m",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -108,7 +109,8 @@ func (a *app) denialsCommand() *cobra.Command {
 		},
 	}
 	alsoFlag(cmd, &also)
-	cmd.Flags().DurationVar(&since, "since", 0, "only those whose last call was within this `time`; 0: all")
+	cmd.Flags().DurationVar(&since, "since", 0,
+		"list only the denials that last occurred within this `time`; 0 lists all")
 	return cmd
 }
 

@@ -32,7 +32,7 @@ func (a *app) rollbackCommand() *cobra.Command {
 func (a *app) rollbackListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
-		Short:   "List the kept ranges of each node of --addr",
+		Short:   "List the truncated ranges that each node of --addr keeps",
 		Example: "  tandemctl rollback list --addr 10.0.0.1:10911,10.0.0.2:10911",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.rollbackList(cmd.Context()) },
@@ -104,9 +104,9 @@ func (a *app) rollbackShowCommand() *cobra.Command {
 	var f showFlags
 	cmd := &cobra.Command{
 		Use:   "show NODE NAME",
-		Short: "Print the messages of a kept range, or copy its raw bytes",
-		Long: "Print the messages of a kept range with the offsets that they had. A range may begin or end in the middle of a\n" +
-			"record: what is left out is said on stderr.",
+		Short: "Print the messages of a truncated range, or copy its raw bytes",
+		Long: "Print the messages of a truncated range, with the offsets that they had. A range may begin or end in\n" +
+			"the middle of a record. Such a part is left out, and reported on stderr.",
 		Example: "  tandemctl rollback show 10.0.0.1:10911 4096-8192-3\n" +
 			"  tandemctl rollback show 10.0.0.1:10911 4096-8192-3 -o json\n" +
 			"  tandemctl rollback show 10.0.0.1:10911 4096-8192-3 --raw --file kept.bin",
@@ -115,9 +115,10 @@ func (a *app) rollbackShowCommand() *cobra.Command {
 			return a.rollbackShow(cmd.Context(), &f, args[0], args[1])
 		},
 	}
-	cmd.Flags().BoolVar(&f.raw, "raw", false, "the bytes as they were in the log")
+	cmd.Flags().BoolVar(&f.raw, "raw", false, "write the raw bytes of the range instead of its messages")
 	cmd.Flags().StringVarP(&f.file, "file", "f", "", "write raw bytes to this new `file` instead of stdout")
-	cmd.Flags().BoolVar(&f.force, "force", false, "write raw bytes to a terminal, or over a file that exists")
+	cmd.Flags().BoolVar(&f.force, "force", false,
+		"allow writing raw bytes to a terminal, or overwriting an existing file")
 	cmd.Flags().BoolVar(&f.full, "full", false, "do not shorten bodies")
 	return cmd
 }

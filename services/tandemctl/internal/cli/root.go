@@ -144,16 +144,19 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
 	f.StringVar(&a.broker, "broker", "", "act only on the broker group of this `name`")
 	f.BoolVar(&a.everyGroup, "cluster", false, "act on all broker groups, even if --addr names the nodes of only one")
-	f.StringVar(&a.context, "context", a.env(contextVar), "`name` of a saved context, or none (env "+contextVar+")")
+	f.StringVar(&a.context, "context", a.env(contextVar),
+		"`name` of the saved context to use; \"none\" uses no context (env "+contextVar+")")
 	_ = root.RegisterFlagCompletionFunc("context", a.completeContexts) // the flag exists
 	f.DurationVar(&a.timeout, "timeout", 10*time.Second, "longest `time` for one call")
-	f.StringVarP(&a.output, "output", "o", "table", "`format`: table or json (one object a line)")
-	f.BoolVar(&a.tls.Enable, "tls", false, "speak TLS, trusting the system's certificates unless --tls-ca is given")
+	f.StringVarP(&a.output, "output", "o", "table", "output `format`: table, or json with one object per line")
+	f.BoolVar(&a.tls.Enable, "tls", false, "use TLS, trusting the system's certificates unless --tls-ca is given")
 	f.StringVar(&a.tls.CAFile, "tls-ca", a.env("TANDEMCTL_TLS_CA"), "PEM `file` of the nodes' CA (env TANDEMCTL_TLS_CA)")
 	f.StringVar(&a.tls.CertFile, "tls-cert", a.env("TANDEMCTL_TLS_CERT"),
 		"PEM `file` of the client's certificate (env TANDEMCTL_TLS_CERT)")
-	f.StringVar(&a.tls.KeyFile, "tls-key", a.env("TANDEMCTL_TLS_KEY"), "PEM `file` of its key (env TANDEMCTL_TLS_KEY)")
-	f.StringVar(&a.tls.ServerName, "tls-server-name", "", "`name` in the storage's certificate, where it is not the host")
+	f.StringVar(&a.tls.KeyFile, "tls-key", a.env("TANDEMCTL_TLS_KEY"),
+		"PEM `file` with the private key for --tls-cert (env TANDEMCTL_TLS_KEY)")
+	f.StringVar(&a.tls.ServerName, "tls-server-name", "",
+		"`name` to expect in the server's certificate, if it differs from the host in --addr")
 	offer(root, "output", "table", "json")
 	a.maxMessage = grpcx.DefaultMaxMessage
 	f.Var(&a.maxMessage, "max-message", "largest `size` of a gRPC request or answer")

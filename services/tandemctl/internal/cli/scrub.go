@@ -22,10 +22,11 @@ func (a *app) scrubCommand() *cobra.Command {
 	var f scrubFlags
 	cmd := &cobra.Command{
 		Use:   "scrub NODE",
-		Short: "Look for damaged records and queue units in a running node",
-		Long: "Read the node's log while it is in use and check every record, its checksums and its unit in the queue.\n" +
-			"Each damage is reported as it is met; the exit code is 1 when there is one. Nothing is changed.\n\n" +
-			"What the node has in memory is not read from its disk again. `storage check DIR` does the same with a stopped node.",
+		Short: "Look for damaged records and queue entries in a running node",
+		Long: "Read the commit log of a running node, and check every record, its checksums and its queue entry.\n" +
+			"The command reports damage as soon as it finds it, and then exits with 1. It changes nothing.\n\n" +
+			"Data that the node has in memory is not read from its disk again. `storage check DIR` makes the same\n" +
+			"checks on a stopped node.",
 		Example: "  tandemctl scrub 10.0.0.2:10911\n" +
 			"  tandemctl scrub 10.0.0.2:10911 --rate 268435456 -o json",
 		Args: oneNode,
@@ -36,9 +37,10 @@ func (a *app) scrubCommand() *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.Int64Var(&f.from, "from", 0, "first `offset`, lowered to the start of its file; 0: the log's first")
-	fs.Int64Var(&f.to, "to", 0, "`offset` to stop at; 0: the log's end now")
-	fs.Int64Var(&f.rate, "rate", 0, "`bytes` of the log read in a second; 0: 67108864")
+	fs.Int64Var(&f.from, "from", 0,
+		"start with the log file that contains this `offset`; 0 starts at the beginning of the log")
+	fs.Int64Var(&f.to, "to", 0, "`offset` to stop at; 0 means the current end of the log")
+	fs.Int64Var(&f.rate, "rate", 0, "check at most this many `bytes` of the log per second; 0 means 64 MiB")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even without a terminal")
 	return cmd
 }

@@ -14,9 +14,10 @@ func (a *app) standbyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "standby",
 		Short: "Move the master between a broker group's nodes and its standby",
-		Long: "A broker group with a standby has two sites, of which one serves. Each of these commands names a\n" +
-			"storage of the other site, and can be repeated. If the nodes' site is lost, make the standby the\n" +
-			"master with `tandemctl promote NODE --force` instead.",
+		Long: "A broker group with a standby has two sites: its regular nodes and the standby. Only one site serves\n" +
+			"clients. After a forced takeover, the other site is fenced, which means that it refuses clients.\n\n" +
+			"Each of these commands names a storage of the site that does not serve, and can be repeated. If the\n" +
+			"regular nodes are lost, make the standby the master with `tandemctl promote NODE --force` instead.",
 		Args: a.unknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return wantsCommand(cmd) },
 	}
@@ -37,7 +38,7 @@ func (a *app) standbyCommand() *cobra.Command {
 		Example: "  tandemctl standby rejoin mq-0:10911",
 	}), a.siteCommand(storagev1.SiteAction_SITE_ACTION_UNFENCE, "Lift the fence, and make %s the master?", &cobra.Command{
 		Use:   "unfence NODE",
-		Short: "Let the nodes serve again with their own data, and give the standby's up",
+		Short: "Let the fenced nodes serve again with their own data, and give up the standby's data",
 		Long: "Lift the fence of a broker group's nodes, and make NODE their master. Use it if the standby was\n" +
 			"promoted by mistake, or was lost while it served. The nodes go on with the data that they have. The\n" +
 			"standby is fenced as soon as it reaches them.",

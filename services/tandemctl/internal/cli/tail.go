@@ -16,8 +16,9 @@ func (a *app) tailCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tail --topic TOPIC",
 		Short: "Follow a topic: print each new message until Ctrl-C",
-		Long: "Follow one or all queues of a topic. When the connection breaks it goes on from the next message,\n" +
-			"at another address if --addr names several. A topic that does not exist yet is waited for.",
+		Long: "Follow one or all queues of a topic. If the connection breaks, the command continues with the next\n" +
+			"message, at another address if --addr names several. If the topic does not exist yet, the command\n" +
+			"waits for it.",
 		Example: "  tandemctl tail --topic demo\n" +
 			"  tandemctl tail --topic demo --queue 0 --from first --max 100 --raw",
 		Args: noArgs,
@@ -28,7 +29,7 @@ func (a *app) tailCommand() *cobra.Command {
 			return a.tail(cmd.Context(), &f)
 		},
 	}
-	f.register(cmd, "next", "end after this many messages; 0: never", 0)
+	f.register(cmd, "next", "stop after this many messages; 0 means no limit", 0)
 	return cmd
 }
 

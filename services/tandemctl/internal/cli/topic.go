@@ -23,7 +23,7 @@ func (a *app) topicCommand() *cobra.Command {
 	})
 	k := entryCommands[*config.Topic]{
 		about: topicTypes + "\n\n" + aboutWindow + "\n\n" + aboutRetention,
-		force: "change the queues of a FIFO or LITE topic although messages of it wait: their order can break",
+		force: "change the queues of a FIFO or LITE topic that has unconsumed messages, which can break their order",
 		a:     a, what: "topic", of: topicsOf, flags: func() entryFlags[*config.Topic] { return &topicFlags{} },
 		header: []string{"TOPIC", "READ QUEUES", "WRITE QUEUES", "PERM", "FILTER", "ORDER", "ATTRIBUTES"},
 		row:    topicRow, changed: a.adviseOnTopic, question: func(name string, t *config.Topic) string {
@@ -94,22 +94,23 @@ type topicFlags struct {
 
 func (f *topicFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.Int32Var(&f.queues, "queues", 0, "queues for readers and for writers, 1 to 65535")
-	fs.Int32Var(&f.read, "read-queues", 0, "queues for readers, where they differ")
-	fs.Int32Var(&f.write, "write-queues", 0, "queues for writers, where they differ")
+	fs.Int32Var(&f.queues, "queues", 0, "number of read queues and of write queues, 1 to 65535")
+	fs.Int32Var(&f.read, "read-queues", 0, "number of queues that consumers read, if it differs from --write-queues")
+	fs.Int32Var(&f.write, "write-queues", 0,
+		"number of queues that producers send to, if it differs from --read-queues")
 	fs.StringVar(&f.perm, "perm", "rw", "`permission`: rw, r, w, - for none, or RocketMQ's number")
 	fs.StringVar(&f.filter, "filter-type", "SINGLE_TAG", "`type` of tags: SINGLE_TAG or MULTI_TAG")
-	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ's `bits`: 1 unit, 2 unit-sub")
+	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "`bits` of RocketMQ's topicSysFlag: 1 is FLAG_UNIT, and 2 is FLAG_UNIT_SUB")
 	fs.BoolVar(&f.order, "order", false, "keep all queues in the route during an outage, as for --type FIFO")
 	fs.StringArrayVar(&f.attributes, "attribute", nil,
-		"RocketMQ 5's attribute as `name=value`, may be given again; update replaces all but the type")
+		"RocketMQ 5 attribute as `name=value`; may be repeated; an update removes all other attributes except the type")
 	fs.StringVar(&f.window, windowFlag, "",
 		"drop duplicates that are sent within this `time`, 1s to 1h; 0 turns deduplication off")
 	fs.StringVar(&f.kind, typeFlag, "", "`type` of the topic's messages: "+strings.Join(messageTypes, ", "))
 	fs.StringVar(&f.expiry, expiryFlag, "",
-		"delete a lite topic that is read to its end, after this `time` without messages: 15m to 30d, or never")
+		"delete a fully consumed lite topic after this `time` without new messages: 15m to 30d, or never")
 	fs.StringVar(&f.retention, retentionFlag, "",
-		"keep the messages for this `time` in whole hours or days, or forever; default returns to archive.keep")
+		"keep archived messages for this `time`: whole hours or days, \"forever\", or \"default\" for archive.keep")
 	offer(cmd, typeFlag, messageTypes...)
 	offer(cmd, "perm", "rw", "r", "w", "-")
 	offer(cmd, "filter-type", "SINGLE_TAG", "MULTI_TAG")

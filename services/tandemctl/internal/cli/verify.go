@@ -45,10 +45,11 @@ func (a *app) verifyCommand() *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&f.Until, "until", "end", "compare up to: end, min or an `offset`")
-	fs.Int64Var(&f.From, "from", -1, "first `offset`; -1: the first that both logs have")
-	fs.DurationVar(&f.Wait, "wait", 5*time.Second, "`time` that the shorter log gets to grow to the end")
-	fs.Int64Var(&f.Stretch, "stretch", 1<<20, "`bytes` under one checksum, 4096 to 67108864")
+	fs.StringVar(&f.Until, "until", "end",
+		"where to stop: end (of the longer log), min (the end of the shorter log), or an `offset`")
+	fs.Int64Var(&f.From, "from", -1, "`offset` to start at; -1 means the first offset that both logs have")
+	fs.DurationVar(&f.Wait, "wait", 5*time.Second, "`time` to wait for the shorter log to catch up")
+	fs.Int64Var(&f.Stretch, "stretch", 1<<20, "number of `bytes` that one checksum covers, 4096 to 67108864")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even without a terminal")
 	return cmd
 }
