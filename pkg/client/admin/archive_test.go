@@ -105,7 +105,7 @@ func TestProblemsOfAnArchive(t *testing.T) {
 		}, false, master + "why: ARCHIVE_NEEDED."},
 		"release 4": {
 			func(c *scene) { c.storages[1].Status.Archive, c.storages[1].Status.Version = nil, "07bc0d2e" }, false,
-			group + "the group has an archive, but release 4 or older runs on mq-1:10911" + effect + "ARCHIVE_NOT_SUPPORTED.",
+			group + "the group has an archive, but version 0.4.0 or older runs on mq-1:10911" + effect + "ARCHIVE_NOT_SUPPORTED.",
 		},
 		"another one": {
 			func(c *scene) { c.storages[2].Status.Archive.Url = "s3://c" }, false,

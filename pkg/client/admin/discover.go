@@ -26,7 +26,7 @@ import (
 // ErrNoNode says that a gRPC server answers at an address, but none that leads to a broker group.
 var ErrNoNode = errdefs.New(errdefs.Unimplemented, "NOT_A_BROKER_NODE",
 	"neither a storage, a config sync node nor a proxy that names its broker groups answers there").
-	WithRemedy("name a proxy's port (8081) or a storage's (10911); behind a proxy of release 2, name the storages")
+	WithRemedy("name a proxy's port (8081) or a storage's (10911); behind a proxy of version 0.2.0, name the storages")
 
 // ErrWitness says that the process at an address is a witness only.
 var ErrWitness = errdefs.New(errdefs.Unimplemented, "WITNESS_ONLY", "a witness without a log answers there").

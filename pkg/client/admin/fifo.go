@@ -166,7 +166,7 @@ func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, top
 
 // parentRemedy does not advise skipping messages, because a forced change leaves them all to their lite groups.
 const parentRemedy = "force the change if only lite groups read the topic: they lose no message. The order holds " +
-	"too, unless a proxy of release 5 or older runs, or messages wait in a broker group that stops taking sends. " +
+	"too, unless a proxy of version 0.5.0 or older runs, or messages wait in a broker group that stops taking sends. " +
 	"Otherwise pause the producers, and let the groups read the messages first, also in lite topics without a " +
 	"subscriber"
 

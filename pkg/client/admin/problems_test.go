@@ -52,8 +52,8 @@ func TestProblemsWithWindows(t *testing.T) {
 		"a witness":           {master(window), node("w:1", storagev1.Role_ROLE_WITNESS, nil), true, "", ""},
 		"of another group":    {master(window), foreign, true, "", ""},
 		"building":            {master(window), slave(&dedup{Topics: 1, Building: true}), true, "still reading", "none"},
-		"an old slave":        {master(window), slave(nil), false, "b:1 is of release 3", "upgrade"},
-		"an old master":       {master(nil), slave(window), false, "a:1 is of release 3", "upgrade"},
+		"an old slave":        {master(window), slave(nil), false, "b:1 runs version 0.3.0", "upgrade"},
+		"an old master":       {master(nil), slave(window), false, "a:1 runs version 0.3.0", "upgrade"},
 		"shortened":           {master(short), slave(window), false, "for 40s instead of 1h0m", "raise dedupMemory"},
 	} {
 		s, b, storages := &Status{}, &BrokerStatus{}, []diagnosis.Storage{tc.a, tc.b}

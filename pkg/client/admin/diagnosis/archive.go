@@ -197,7 +197,7 @@ func withoutArchive(s *client.NodeStatus, all []Storage) (f findings) {
 	unset = append(unset, unaskedWithoutArchive(group)...)
 	const effect = "such a node archives nothing as master, and removes files that the archive lacks"
 	if len(old) > 0 {
-		f.add(reasonNoArchive, fmt.Sprintf("the group has an archive, but release 4 or older runs on %s; %s: %s",
+		f.add(reasonNoArchive, fmt.Sprintf("the group has an archive, but version 0.4.0 or older runs on %s; %s: %s",
 			strings.Join(old, ", "), effect, reasonNoArchive), "upgrade there, and set archive.url to "+url)
 	}
 	if len(unset) > 0 {

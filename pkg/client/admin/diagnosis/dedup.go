@@ -43,7 +43,7 @@ func withoutDedup(s *client.NodeStatus, all []Storage) (f findings) {
 	for _, v := range group {
 		if v.Status.GetDedup() == nil {
 			f.add(reasonNoDedup,
-				fmt.Sprintf("topics have a deduplication window, but the storage %s is of release 3 or older, "+
+				fmt.Sprintf("topics have a deduplication window, but the storage %s runs version 0.3.0 or older, "+
 					"and stores every duplicate while it is master: %s", v.Addr, reasonNoDedup), "upgrade that storage")
 		}
 	}

@@ -71,7 +71,7 @@ func TestStatusShowsWindows(t *testing.T) {
 		current.Addr(), exitOK, "  dedup: 2 topics with a window of up to 1m0s, 30 messages in 1.0 KiB of 2.0 KiB\n")
 	status(&storagev1.DedupStatus{Topics: 1, Building: true}, current.Addr(), exitOK, "still reading its log")
 	status(&storagev1.DedupStatus{Topics: 1, ShortenedTo: minute}, current.Addr(), exitFailed, "-> raise dedupMemory")
-	status(&storagev1.DedupStatus{Topics: 1}, both, exitFailed, "the storage "+old.Addr()+" is of release 3")
+	status(&storagev1.DedupStatus{Topics: 1}, both, exitFailed, "the storage "+old.Addr()+" runs version 0.3.0")
 }
 
 func TestStatusTable(t *testing.T) {
