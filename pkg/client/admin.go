@@ -97,7 +97,7 @@ func (a *Admin) Range(ctx context.Context, from, to int64, w io.Writer) (written
 	write := func(resp *storagev1.RangeResponse) error {
 		if resp.GetOffset() != from+written {
 			return errdefs.New(errdefs.DataLoss, "RANGE_OUT_OF_STEP",
-				"the storage sent another part of the log than the next one").
+				"the storage sent log data from an unexpected offset").
 				With("want", from+written).With("got", resp.GetOffset()).With("address", a.n.Addr)
 		}
 		n, err := w.Write(resp.GetData())
@@ -106,7 +106,8 @@ func (a *Admin) Range(ctx context.Context, from, to int64, w io.Writer) (written
 	}
 	err = watchdog.Receive(ctx, a.c.o.Timeout, ErrStalled, a.n.Addr, a.n.Admin.Range, req, write)
 	if err == nil && to > 0 && written < to-from {
-		return written, errdefs.New(errdefs.Unavailable, "RANGE_SHORT", "the storage ended the range early").
+		return written, errdefs.New(errdefs.Unavailable, "RANGE_SHORT",
+			"the storage ended the stream before it had sent the whole range").
 			With("offset", from+written).With("to", to).With("address", a.n.Addr)
 	}
 	return written, err

@@ -81,7 +81,8 @@ func (b *batch) prepare(ctx context.Context) (err error) {
 // take saves the results of an answer. It fails unless there is one result for each message.
 func (b *batch) take(resp *storagev1.PutBatchResponse) error {
 	if b.results = resp.GetResults(); len(b.results) != len(b.messages) {
-		return errdefs.Newf(errdefs.Unknown, "", "%d results for %d messages", len(b.results), len(b.messages))
+		return errdefs.Newf(errdefs.Unknown, "",
+			"the storage returned %d results for a batch of %d messages", len(b.results), len(b.messages))
 	}
 	return nil
 }

@@ -96,7 +96,8 @@ func (a *Admin) CopyRollback(ctx context.Context, name string, w io.Writer) (wri
 	next := int64(-1)
 	err = a.readRollback(ctx, &storagev1.ReadRollbackRequest{Name: name, Raw: true}, func(resp *storagev1.ReadRollbackResponse) error {
 		if next >= 0 && resp.GetOffset() != next {
-			return errdefs.New(errdefs.DataLoss, "ROLLBACK_INCOMPLETE", "bytes are missing in the middle of the kept range").
+			return errdefs.New(errdefs.DataLoss, "ROLLBACK_INCOMPLETE",
+				"bytes are missing in the middle of the node's copy of the truncated range").
 				With("want", next).With("got", resp.GetOffset()).With("address", a.n.Addr)
 		}
 		n, err := w.Write(resp.GetData())

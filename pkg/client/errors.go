@@ -14,25 +14,29 @@ var (
 	ErrClosed = nodes.ErrClosed
 	// ErrOutcomeUnknown means that the message may or may not be stored. Either the request was sent and no answer
 	// came, or Confirmed has found that the slaves or the disk did not confirm the message.
-	ErrOutcomeUnknown = errdefs.New(errdefs.Unknown, "OUTCOME_UNKNOWN", "no answer came: the message may or may not be stored").
-				WithRemedy("look for it in its queue before sending it again, or set Resend, which stores it once")
+	ErrOutcomeUnknown = errdefs.New(errdefs.Unknown, "OUTCOME_UNKNOWN",
+		"no answer came: the message may or may not be stored").
+		WithRemedy("look for the message before you send it again, or set Resend to retry without duplicates")
 	// ErrUnreachable means that the client could not connect to a node, or that the connection broke.
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "cannot reach the storage")
 	// ErrNoMaster means that none of the nodes that answered is a master that accepts writes. The message is not
 	// stored.
 	ErrNoMaster = nodes.ErrNoMaster
 	// ErrTooLarge means that a message is larger than Options.MaxMessage allows.
-	ErrTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge, "the message is larger than this client takes").
-			WithRemedy("raise client.Options.MaxMessage (--max-message of tandemctl), or go on behind the message")
+	ErrTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge,
+		"the message exceeds this client's size limit").
+		WithRemedy("raise client.Options.MaxMessage (--max-message of tandemctl), or skip the message")
 	// ErrTransactionShared means that the master has refused a rollback because a duplicate send shares the
 	// transaction. The next transaction check decides instead. Only a master of version 0.4.0 returns this error.
-	ErrTransactionShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED", "the transaction stays open")
+	ErrTransactionShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED",
+		"a duplicate send shares the transaction, so it stays open until the next check")
 	// ErrTooManyLiteTopics means that the message would create a new lite topic, but the broker group already has as
 	// many lite topics as it allows.
 	ErrTooManyLiteTopics = errdefs.New(errdefs.ResourceExhausted, attempt.ReasonTooManyLiteTopics, "too many lite topics")
 	// ErrStalled means that a storage sent nothing on a stream for longer than Options.Timeout, although an answer was
 	// due.
-	ErrStalled = errdefs.New(errdefs.DeadlineExceeded, attempt.ReasonStalled, "the storage fell silent in the middle of a stream")
+	ErrStalled = errdefs.New(errdefs.DeadlineExceeded, attempt.ReasonStalled,
+		"the storage stopped answering in the middle of a stream")
 )
 
 // errTooLarge is returned by Sender.Send for a message that does not fit into a request. gRPC would report the same
@@ -43,4 +47,4 @@ var errTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooL
 var errNotMaster = errdefs.New(errdefs.FailedPrecondition, nodes.ReasonNotMaster, "the node is not a writable master")
 
 var errEnded = errdefs.New(errdefs.Unavailable, "STREAM_ENDED",
-	"the storage ended the stream before it had answered everything")
+	"the storage ended the stream before it had answered all requests")

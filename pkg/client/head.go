@@ -30,7 +30,8 @@ func (r *Reader) Heads(ctx context.Context, positions []*Position) (heads []*Hea
 			return nil, err
 		}
 		if len(resp.GetHeads()) != len(some) {
-			return nil, errdefs.Newf(errdefs.Internal, "BAD_ANSWER", "%d heads for %d positions",
+			return nil, errdefs.Newf(errdefs.Internal, "BAD_ANSWER",
+				"the storage returned %d message heads for %d positions",
 				len(resp.GetHeads()), len(some))
 		}
 		heads = append(heads, resp.GetHeads()...)

@@ -201,7 +201,8 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		}
 		if err == nil && status != StatusNotMaster {
 			if maybe && !Stored(status) {
-				err = errdefs.New(errdefs.FailedPrecondition, StatusName(status), "a later try was refused")
+				err = errdefs.New(errdefs.FailedPrecondition, StatusName(status),
+					"the storage refused a later try, but an earlier one may have stored the message")
 				break
 			}
 			p.c.nodes.Moved(n.Addr)

@@ -233,7 +233,8 @@ func (s *Sender) report(i *item, err error) {
 	o := Outcome{Sequence: i.Sequence, Message: i.Value.given, Result: i.Answer, Err: err}
 	if status := i.Answer.GetStatus(); i.Maybe && err == nil && !Stored(status) {
 		o.Result = nil
-		o.Err = ErrOutcomeUnknown.Wrap(errdefs.New(errdefs.FailedPrecondition, StatusName(status), "a later try was refused"))
+		o.Err = ErrOutcomeUnknown.Wrap(errdefs.New(errdefs.FailedPrecondition, StatusName(status),
+			"the storage refused a later try, but an earlier one may have stored the message"))
 	}
 	s.retry.TraceWaitSince(i.Value.span, i.Value.began, nodes.WaitForMaster)
 	endPutSpan(i.Value.span, i.Value.message, o.Result, o.Err)
