@@ -64,7 +64,8 @@ func readAnswers(userBody, aclBody []byte) (*Accounts, error) {
 	var acls []brokerACL
 	if len(userBody) > 0 && json.Unmarshal(userBody, &users) != nil ||
 		len(aclBody) > 0 && json.Unmarshal(aclBody, &acls) != nil {
-		return nil, ErrBroker.WithMsg("the answer is no list of users or policies") // the cause may quote a password
+		// The cause is left out, because it may quote a password.
+		return nil, ErrBroker.WithMsg("the broker's answer is not a list of users or policies")
 	}
 	if len(users) == 0 {
 		return nil, ErrBroker.WithMsg("the broker has no users").WithRemedy("name a master that has authentication on")

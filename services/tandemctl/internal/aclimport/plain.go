@@ -106,8 +106,8 @@ func (f *plainFile) word(fields map[string]*value, key string, line int) string 
 		f.fail(v.line, "save the file as UTF-8, with the value on one line",
 			"%s has a control character, or bytes that are not UTF-8", key)
 	case v.changedByYAML() && !f.asWritten:
-		f.fail(v.line, "put in quotes what the applications use, or import with --as-written",
-			"RocketMQ reads this %s as a number, a date or a boolean, and so as another text than is written", key)
+		f.fail(v.line, "write the value that the applications use in quotes, or import with --as-written",
+			"RocketMQ reads this %s as a number, a date or a boolean, which changes its text", key)
 	default:
 		return v.text
 	}

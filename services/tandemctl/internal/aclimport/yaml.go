@@ -124,14 +124,15 @@ func (r *reader) convert(node ast.Node, depth int) *value {
 		if known := r.anchors[n.Value.GetToken().Value]; known != nil {
 			return known
 		}
-		r.fail(v.line, "put the value in quotes", "a value that begins with * names no anchor")
+		r.fail(v.line, "put the value in quotes",
+			"a value begins with *, which YAML reads as a reference to an unknown anchor")
 	case *ast.TagNode:
 		// A broker that saves the file may name Java's classes. Any other tag is a value that begins with "!".
 		v = r.convert(n.Value, depth)
 		if n.Start.Value == "!!str" {
 			v.quoted = true
 		} else if v.isScalar {
-			r.fail(v.line, "put the value in quotes", "a value begins with !")
+			r.fail(v.line, "put the value in quotes", "a value begins with !, which YAML reads as a tag")
 		}
 	case *ast.SequenceNode:
 		v.isList = true

@@ -21,7 +21,7 @@ import (
 
 // Errors of Check and Restore.
 var (
-	ErrDamaged = errdefs.New(errdefs.DataLoss, "BACKUP_DAMAGED", "this is no complete backup").
+	ErrDamaged = errdefs.New(errdefs.DataLoss, "BACKUP_DAMAGED", "the file is not a complete backup").
 			WithRemedy("use a file as `tandemctl backup` wrote it; unpack it first if it was compressed")
 	ErrNotEmpty = newfolder.ErrNotEmpty
 )
@@ -165,7 +165,7 @@ func (in *entries) manifest() (*Manifest, error) {
 		return nil, ErrDamaged.WithMsg("the backup has format %d, not %d", m.Format, format).
 			WithRemedy("use the tandemctl that wrote it, or a newer one")
 	case m.First < 0 || m.End < m.First || m.End > 1<<60 || m.End > m.First && (m.FileSize < 1 || m.FileSize > 1<<40):
-		return nil, ErrDamaged.WithMsg("%s names no possible log", manifestName)
+		return nil, ErrDamaged.WithMsg("%s has impossible offsets or an impossible file size", manifestName)
 	}
 	m.progress, m.pastKnown = stored.Progress, stored.PastKnown
 	if _, err := parents.Parse(m.Older); m.Older != nil && err != nil {
@@ -190,7 +190,8 @@ func (in *entries) next(name string, least, most int64, use func(io.Reader) erro
 	case err != nil:
 		return ErrDamaged.With("lacks", name).Wrap(err)
 	case h.Name != name || h.Size < least || h.Size > most:
-		return ErrDamaged.WithMsg("the backup has %.80q of %d bytes where %s is due", h.Name, h.Size, name)
+		return ErrDamaged.WithMsg("the backup has the entry %.80q of %d bytes, but %s was expected",
+			h.Name, h.Size, name)
 	}
 	sum := sha256.New()
 	if err = use(io.TeeReader(in.tar, sum)); errors.Is(err, io.ErrUnexpectedEOF) {

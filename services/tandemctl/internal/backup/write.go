@@ -24,10 +24,11 @@ import (
 
 // Errors of Write. The archive is of no use after any error.
 var (
-	ErrOvertaken = errdefs.New(errdefs.Unavailable, "BACKUP_OVERTAKEN", "the log has changed under the backup").
-			WithRemedy("repeat it")
+	ErrOvertaken = errdefs.New(errdefs.Unavailable, "BACKUP_OVERTAKEN",
+		"a failover or retention has changed the commit log during the backup").
+		WithRemedy("repeat the backup")
 	ErrBehind = errdefs.New(errdefs.FailedPrecondition, "BACKUP_NODE_BEHIND", "the node lacks a part of the master's log").
-			WithRemedy("name a slave of this group that is in sync, or none")
+			WithRemedy("name a slave of this broker group that is in sync, or leave --from out")
 	ErrLogDamaged = errdefs.New(errdefs.DataLoss, "BACKUP_LOG_DAMAGED",
 		"a record of the log is damaged, and no node that answers has a sound copy").
 		WithRemedy("start a node that has one, or keep your older backups and take this one with --allow-damage")

@@ -142,7 +142,7 @@ func (a *app) accountCreateCommand() *cobra.Command {
 				},
 			}}
 			if noSecret = noSecret || args[0] == rights.Anonymous; noSecret && secretFile != "" {
-				return usagef("--secret-file does not go with an account that has no secret")
+				return usagef("--secret-file cannot be used for an account that has no secret")
 			} else if !noSecret {
 				if create.Secret, err = a.secretFrom(secretFile); err != nil {
 					return err
@@ -231,7 +231,7 @@ func (a *app) accountRotateCommand() *cobra.Command {
 			end := "until `tandemctl account rotate " + shellWord(args[0]) + " --finish`"
 			switch {
 			case finish && (timed || secretFile != ""):
-				return usagef("--finish goes neither with --overlap nor with --secret-file")
+				return usagef("--finish cannot be combined with --overlap or --secret-file")
 			case finish:
 				return a.changeRights(cmd.Context(), c, "The previous secret of "+args[0]+" has ended.",
 					args[0]+" has no previous secret.")

@@ -54,7 +54,7 @@ func (a *app) withArchive(f *archiveFlags, use func(restore.Source) error) error
 	s := restore.Source{Broker: a.broker, Log: f.log, Patience: a.timeout, AllowDamage: f.allowDamage}
 	var err error
 	if s.Epoch, err = strconv.ParseUint(cmp.Or(f.epoch, "0"), 16, 64); err != nil {
-		return usagef("--epoch %q is no id of an epoch; `tandemctl archive list` shows them", f.epoch)
+		return usagef("--epoch %q is not an epoch id; `tandemctl archive list` shows the ids", f.epoch)
 	}
 	config := bucket.Config{URL: f.url, CredentialsFile: f.credentials, Getenv: a.env, Timeout: a.timeout}
 	s.URL, s.OpenOther = config.Portable(), config.OpenOther
@@ -203,7 +203,7 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		if o.Time, err = parseTime(when, time.Now()); err != nil {
 			return err
 		} else if o.Time.IsZero() {
-			return usagef("--time %q is before every archive", when)
+			return usagef("--time %q is too early for any archive", when)
 		}
 	}
 	return a.withArchive(f, func(s restore.Source) error {

@@ -13,7 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/restore"
 )
 
-var errNoPin = errdefs.New(errdefs.NotFound, "ARCHIVE_NO_PIN", "no restored log with this id has a pin here").
+var errNoPin = errdefs.New(errdefs.NotFound, "ARCHIVE_NO_PIN",
+	"the restored log with this id pins no messages in this archive").
 	WithRemedy("`tandemctl archive list` shows the pins")
 
 // tellRelatives says from which logs a log was restored, and which restored ones need it.
@@ -51,7 +52,7 @@ func (a *app) unpinCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := strconv.ParseUint(args[0], 16, 64)
 		if err != nil {
-			return usagef("%q is no id of a log; `tandemctl archive list` shows them", args[0])
+			return usagef("%q is not a log id; `tandemctl archive list` shows the ids", args[0])
 		}
 		return a.withArchive(&f, func(s restore.Source) error {
 			err := a.confirm(yes, "The log %016x loses the archived messages from before its restore. Go on?", id)

@@ -115,7 +115,7 @@ func TestArchiveCommands(t *testing.T) {
 	check(exitFailed, "not confirmed", "archive", "unpin", "--archive", dir, "cd")
 	check(exitOK, "pinned below offset 4096 by the restored log 00000000000000cd", "archive", "list", dir)
 	check(exitOK, "its own archive is elsewhere", "archive", "unpin", "--archive", dir, "-y", "cd")
-	check(exitFailed, "no restored log with this id", "archive", "unpin", "--archive", dir, "-y", "cd")
+	check(exitFailed, "pins no messages in this archive", "archive", "unpin", "--archive", dir, "-y", "cd")
 	check(exitOK, `"pins":[]`, "archive", "list", dir, "-o", "json")
 
 	if err := os.Truncate(tail, 100); err != nil {
@@ -141,11 +141,11 @@ func TestArchiveCommandLines(t *testing.T) {
 		"need --archive":        {"restore", "--time", "1h", "a.tar", dir},
 		"takes one folder":      {"restore", "--archive", dir, ""},
 		"--time is empty":       {"restore", "--archive", dir, "--time", "", dir},
-		"is none of":            {"restore", "--archive", dir, "--time", "yesterday", dir},
+		"is not a time":         {"restore", "--archive", dir, "--time", "yesterday", dir},
 		"is for a backup":       {"restore", "--archive", dir, "--dry-run", dir},
-		"is no id of an epoch":  {"restore", "--archive", dir, "--epoch", "x", dir},
+		"is not an epoch id":    {"restore", "--archive", dir, "--epoch", "x", dir},
 		"no address of an":      {"restore", "--archive", "", dir},
-		"is no id of a log":     {"archive", "unpin", "--archive", dir, "x"},
+		"is not a log id":       {"archive", "unpin", "--archive", dir, "x"},
 		"takes one archive":     {"archive", "list"},
 		"a user or a password":  {"archive", "verify", "s3://key:hidden@bucket"},
 		"has an unknown option": {"archive", "list", "s3://bucket?secret=hidden"},

@@ -48,7 +48,7 @@ func (a *app) backupCommand() *cobra.Command {
 
 func (a *app) backup(ctx context.Context, name, from string, force, allowDamage bool) error {
 	if name == "-" && isTerminal(a.out) {
-		return usagef("a backup is not for a terminal: redirect it, or name a file")
+		return usagef("a backup cannot be written to a terminal: redirect stdout, or name a file")
 	}
 	if info, err := os.Lstat(name); name != "-" && err == nil && (!force || !info.Mode().IsRegular()) {
 		return usagef("%s exists; name a new file, or replace a regular one with --force", name)
@@ -116,7 +116,7 @@ func writeComplete(name string, write func(io.Writer) error) error {
 	dir := filepath.Dir(name)
 	f, err := os.CreateTemp(dir, filepath.Base(name)+".*.tmp")
 	if err != nil {
-		return &usageError{fmt.Errorf("cannot write there: %w", err)}
+		return &usageError{fmt.Errorf("cannot write the file: %w", err)}
 	}
 	if err = write(f); err == nil {
 		err = f.Sync()
@@ -210,7 +210,7 @@ func (a *app) restoreCommand() *cobra.Command {
 
 func (a *app) restoreBackup(cmd *cobra.Command, args []string, dryRun, skipOlder bool) error {
 	if len(args) != 2 && (len(args) != 1 || !dryRun) || slices.Contains(args, "") {
-		return usagef("%s takes a backup and a folder; with --dry-run a backup alone", cmd.CommandPath())
+		return usagef("%s takes a backup and a folder, or only a backup with --dry-run", cmd.CommandPath())
 	}
 	if dryRun {
 		return a.readBackup(cmd.Context(), args[0], "complete", backup.Check)

@@ -91,7 +91,8 @@ func (f *benchFlags) check() error {
 	case f.Count < 0:
 		return usagef("--count %d is negative", f.Count)
 	case f.size < 1 || int64(f.size) > benchBytes/int64(f.Concurrency):
-		return usagef("--size %v is not within 1 and %v, the most with --concurrency %d", &f.size, new(byteSize(benchBytes/f.Concurrency)), f.Concurrency)
+		return usagef("--size %v is not within 1 and %v, which is the limit with --concurrency %d",
+			&f.size, new(byteSize(benchBytes/f.Concurrency)), f.Concurrency)
 	case f.Acks < -1:
 		return usagef("--acks %d is negative", f.Acks)
 	case f.Wait < 0:

@@ -24,7 +24,7 @@ const proxiedNodeHelp = "If --addr names a proxy, and NODE is written as `tandem
 	"the proxy calls NODE. Otherwise this machine must reach NODE."
 
 // errNotConfirmed: the answer to a question was no.
-var errNotConfirmed = errors.New("not confirmed, nothing was done; --yes answers yes")
+var errNotConfirmed = errors.New("not confirmed, nothing was done; use --yes to skip the question")
 
 // confirm asks on stderr and reads the answer.
 func (a *app) confirm(yes bool, format string, args ...any) error {

@@ -38,7 +38,7 @@ and messages that were answered PUT_OK can be lost. Force it? [y/N] `, s.Addr(),
 	for _, answer := range []string{"", "n\n", "\n", "ye\n"} {
 		before := s.Calls("Promote")
 		r := ctl(t, "", answer, "promote", s.Addr())
-		if r.code != exitFailed || r.out != "" || !strings.Contains(r.err, "nothing was done; --yes answers yes") || s.Calls("Promote") != before {
+		if r.code != exitFailed || r.out != "" || !strings.Contains(r.err, "nothing was done; use --yes to skip the question") || s.Calls("Promote") != before {
 			t.Errorf("answer %q: %+v", answer, r)
 		}
 	}

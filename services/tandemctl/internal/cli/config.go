@@ -115,7 +115,7 @@ func kindsOf(names []string) ([]config.Kind, error) {
 	for _, n := range names {
 		i := slices.Index(human.Tables, n)
 		if i < 0 {
-			return nil, usagef("--tables %q is none of %s", n, strings.Join(human.Tables, ", "))
+			return nil, usagef("--tables %q is not one of %s", n, strings.Join(human.Tables, ", "))
 		}
 		kinds = append(kinds, config.Kind(i+1))
 	}

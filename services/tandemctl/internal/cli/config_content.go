@@ -26,7 +26,7 @@ func tablesIn(path string, data []byte) ([]*config.File, error) {
 	// Editors and shells on Windows write a byte order mark, and UTF-16.
 	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	if err != nil {
-		return nil, usagef("%s is no text in UTF-8", path)
+		return nil, usagef("%s is not UTF-8 text", path)
 	}
 	if file := tableFile(filepath.Base(path), data); file != nil {
 		return []*config.File{file}, nil
@@ -38,13 +38,13 @@ func tablesIn(path string, data []byte) ([]*config.File, error) {
 	}
 	switch {
 	case err != nil:
-		return nil, usagef("%s is no JSON that config export wrote, nor a table of RocketMQ: %v", path, err)
+		return nil, usagef("%s is neither the JSON of config export nor a table of RocketMQ: %v", path, err)
 	case len(c.exported) > 0 && c.other != "":
-		return nil, usagef("%s has a key %q, which is none of %s", path, c.other, strings.Join(kindFiles, ", "))
+		return nil, usagef("%s has a key %q, which is not one of %s", path, c.other, strings.Join(kindFiles, ", "))
 	case len(c.exported) > 0:
 		return c.exported, nil
 	case len(c.names) != 1:
-		return nil, usagef("%s is not what config export writes, nor one table of RocketMQ: that has a "+
+		return nil, usagef("%s is neither the JSON of config export nor one table of RocketMQ, which would have a "+
 			"topicConfigTable, a subscriptionGroupTable, or entries in an offsetTable", path)
 	}
 	return []*config.File{tableFile(c.names[0], data)}, nil

@@ -16,8 +16,8 @@ func TestImportGoesByContent(t *testing.T) {
 		`{"lmqOffsetTable":{},"offsetTable":{}}`:              "consumerOffset.json",
 		`{"offsetTable":{3:4}}`:                               "delayOffset.json",
 		`{"topics.json":{},"delayOffset.json":{}}`:            "topics.json delayOffset.json",
-		`{"offsetTable":{}}`:                                  "is not what config export writes",
-		`{"topicConfigTable":{},"subscriptionGroupTable":{}}`: "is not what config export writes",
+		`{"offsetTable":{}}`:                                  "is neither the JSON of config export nor one table",
+		`{"topicConfigTable":{},"subscriptionGroupTable":{}}`: "is neither the JSON of config export nor one table",
 		`{"topics.json":{},"topic.json":{}}`:                  `has a key "topic.json"`,
 		"{\n\"topicConfigTable\":{\n\"T\" {}}}":               "line=3",
 	} {

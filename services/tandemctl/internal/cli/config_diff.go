@@ -32,7 +32,7 @@ func (a *app) configDiffCommand() *cobra.Command {
 				return usagef("config diff takes two addresses: %s 10.0.0.1:10921 10.0.0.2:10921", cmd.CommandPath())
 			}
 			if args[0] == args[1] {
-				return usagef("%s is one node: name two", args[0])
+				return usagef("both addresses are %s: name two different nodes", args[0])
 			}
 			return nil
 		},

@@ -100,7 +100,7 @@ func (a *app) writeFiles(f *exportFlags, files []*config.File) error {
 	}
 	for _, file := range files {
 		if filepath.Base(file.Name) != file.Name {
-			return fmt.Errorf("the node names a file %q", file.Name)
+			return fmt.Errorf("the node sent the invalid file name %q", file.Name)
 		}
 		if err := a.save(filepath.Join(f.dir, file.Name), f.force, "", bytes.NewReader(file.Data).WriteTo); err != nil {
 			return err
@@ -117,7 +117,7 @@ func oneJSON(files []*config.File) ([]byte, error) {
 	}
 	b, err := json.MarshalIndent(all, "", "  ")
 	if err != nil {
-		return nil, fmt.Errorf("the node sent no JSON: %w", err)
+		return nil, fmt.Errorf("the node sent invalid JSON: %w", err)
 	}
 	return append(b, '\n'), nil
 }
@@ -235,7 +235,7 @@ func readPath(path string) ([]*config.File, error) {
 			}
 		}
 		if len(names) == 0 {
-			return nil, usagef("%s has none of %s", path, strings.Join(kindFiles, ", "))
+			return nil, usagef("%s contains none of the files %s", path, strings.Join(kindFiles, ", "))
 		}
 	}
 	var files []*config.File

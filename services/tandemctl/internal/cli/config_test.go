@@ -58,7 +58,7 @@ func TestTopic(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	configCtl(t, g, "n\n", "topic", "delete", "b").want(t, exitFailed, "",
-		"Messages stay, but consumer groups will not get them. b has 16 queues for writers, permission rw. Delete it? [y/N] tandemctl: not confirmed, nothing was done; --yes answers yes\n")
+		"Messages stay, but consumer groups will not get them. b has 16 queues for writers, permission rw. Delete it? [y/N] tandemctl: not confirmed, nothing was done; use --yes to skip the question\n")
 	configCtl(t, g, "y\n", "topic", "delete", "b").want(t, exitOK, "the topic b is deleted\n", "Messages stay, but consumer groups will not get them. b has 16 queues for writers, permission rw. Delete it? [y/N] ")
 	configCtl(t, g, "", "topic", "delete", "c", "--yes", "-o", "json").want(t, exitOK, `{"deleted":"c"}`+"\n", "")
 	if r := configCtl(t, g, "", "topic", "get", "b"); r.code != exitFailed || !strings.Contains(r.err, "-> `list` shows what there is") {
@@ -150,7 +150,7 @@ func TestOffsetReset(t *testing.T) {
 	const toFirst = "QUEUE  FROM  TO  CHANGE\n0      40    0   -40\n"
 	configCtl(t, g, "", append(reset, "--to", "first", "--dry-run")...).want(t, exitOK, toFirst, "")
 	configCtl(t, g, "n\n", append(reset, "--to", "first")...).want(t, exitFailed, "",
-		toFirst+"Set the offsets of g in t so? [y/N] tandemctl: not confirmed, nothing was done; --yes answers yes\n")
+		toFirst+"Set the offsets of g in t so? [y/N] tandemctl: not confirmed, nothing was done; use --yes to skip the question\n")
 	if g.Offset(key) != 40 {
 		t.Fatalf("at %d", g.Offset(key))
 	}
@@ -175,7 +175,7 @@ func TestParseTime(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "-2h", "yesterday", "-5"} {
-		if got, err := parseTime(text, now); !strings.Contains(fmt.Sprint(err), "is none of") {
+		if got, err := parseTime(text, now); !strings.Contains(fmt.Sprint(err), "is not a time") {
 			t.Errorf("%q: %v: %v", text, got, err)
 		}
 	}
@@ -259,7 +259,7 @@ func TestImportOfWhatIsNone(t *testing.T) {
 		}
 	}
 	for path, want := range map[string]string{
-		filepath.Join(dir, "missing"): "no such file", dir: "has none of topics.json, consumerOffset.json", bad: "no JSON that config export wrote", other: "nor one table of RocketMQ",
+		filepath.Join(dir, "missing"): "no such file", dir: "contains none of the files topics.json, consumerOffset.json", bad: "neither the JSON of config export nor a table", other: "nor one table of RocketMQ",
 	} {
 		if r := ctl(t, "", "", "config", "import", path); r.code != exitUsage || !strings.Contains(r.err, want) {
 			t.Errorf("%s: %+v", path, r)
@@ -358,23 +358,24 @@ func TestConfigUsage(t *testing.T) {
 		"topic create a b":                          "takes the name of one topic",
 		"topic create a --queues 0":                 "--queues 0 is not within 1 and 65535",
 		"topic create a --queues 1 --read-queues 2": "give either --queues or",
-		"topic create a --perm x":                   `--perm "x" is none of rw, r, w, -, a number`,
+		"topic update a --write-queues 0":           "to stop sends to the topic, use --perm r",
+		"topic create a --perm x":                   `--perm "x" must be rw, r, w, - for none, or RocketMQ's number`,
 		"topic create a --filter-type x":            "is neither SINGLE_TAG nor MULTI_TAG",
 		"topic create a --attribute x":              `--attribute "x" is not name=value`,
-		"topic update a":                            "nothing to change is given",
+		"topic update a":                            "name at least one setting to change",
 		"topic list --addr nowhere":                 `addresses: "nowhere" is no address`,
 		"group delete":                              "takes the name of one group",
-		"group update a":                            "nothing to change is given",
+		"group update a":                            "name at least one setting to change",
 		"group create a --attribute =x":             "is not name=value",
 		"offset commit --group g":                   "--group and --topic are needed",
-		"offset commit -g g -t t --queue 1":         "--queue and --offset are needed",
-		"offset reset -g g -t t":                    `--to "" is none of first, next, a queue offset; or give --time`,
-		"offset reset -g g -t t --to -1":            `--to "-1" is none of`,
-		"offset reset -g g -t t --time soon":        `--time "soon" is none of`,
+		"offset commit -g g -t t --queue 1":         "--queue and --offset are required",
+		"offset reset -g g -t t":                    `--to "" must be first, next or a queue offset; or give --time instead`,
+		"offset reset -g g -t t --to -1":            `--to "-1" must be`,
+		"offset reset -g g -t t --time soon":        `--time "soon" is not a time`,
 		"offset reset -g g -t t --queue -2 --to 1":  "--queue -2 is negative",
 		"config diff a":                             "config diff takes two addresses",
-		"config diff a:1 a:1":                       "a:1 is one node: name two",
-		"config diff a:1 b:1 --tables x":            `--tables "x" is none of topics, offsets, delays, groups`,
+		"config diff a:1 a:1":                       "both addresses are a:1: name two different nodes",
+		"config diff a:1 b:1 --tables x":            `--tables "x" is not one of topics, offsets, delays, groups`,
 		"config diff a:1 b:1 --limit 0":             "--limit 0 is not above 0",
 		"config import":                             "takes a folder or files",
 		"config status --interval 1ms -w":           "--interval 1ms is not within 100ms and 1h",

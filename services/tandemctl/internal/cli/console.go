@@ -205,12 +205,12 @@ func (f *consoleFlags) listener(ctx context.Context, log io.Writer) (_ net.Liste
 	}
 	for _, name := range f.Hosts {
 		if name == "" || strings.ContainsAny(name, "/* ") {
-			return nil, "", usagef("--host %q is no host name, such as tandem.example.com", name)
+			return nil, "", usagef("--host %q is not a host name such as tandem.example.com", name)
 		}
 	}
 	var current func() *tls.Config
 	if (f.cert == "") != (f.key == "") {
-		return nil, "", usagef("--https-cert and --https-key go together")
+		return nil, "", usagef("--https-cert and --https-key must be given together")
 	} else if f.cert != "" {
 		files := grpcx.TLSSection{CertFile: f.cert, KeyFile: f.key}
 		if current, _, err = files.Configs(slog.New(slog.NewTextHandler(log, nil))); err != nil {

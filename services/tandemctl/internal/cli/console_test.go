@@ -15,8 +15,8 @@ func TestConsoleRefusesWrongFlags(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{})
 	for args, want := range map[string]string{
 		"--listen 8080":                           `--listen "8080" is not host:port`,
-		"--host https://tandem.example":           "is no host name",
-		"--https-cert c.pem":                      "go together",
+		"--host https://tandem.example":           "is not a host name",
+		"--https-cert c.pem":                      "must be given together",
 		"--https-cert /none --https-key k":        "/none",
 		"--allow topics,reset":                    `"reset" is no action`,
 		"--listen 127.0.0.1:0 --otlp-listen 4317": `--otlp-listen "4317" is not host:port`,

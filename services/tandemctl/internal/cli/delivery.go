@@ -50,7 +50,7 @@ func (f *waitFlags) parse(cmd *cobra.Command) error {
 		}
 		var err error
 		if f.when, err = parseTime(f.at, time.Now()); err != nil {
-			return usagef("--at %q is no time: write 2027-01-31T12:00:00Z, or milliseconds since 1970", f.at)
+			return usagef("--at %q is not a time: write 2027-01-31T12:00:00Z, or milliseconds since 1970", f.at)
 		}
 	}
 	return nil

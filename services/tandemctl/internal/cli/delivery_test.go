@@ -35,7 +35,7 @@ func TestMessagesThatWait(t *testing.T) {
 	want("put -t demo --level 1 --batch 2 x", exitUsage, "--level and --batch exclude")
 	want("put -t demo --half= x", exitUsage, "producer group")
 	want("put -t demo --at 5m x", exitUsage, "--delay 5m")
-	want("put -t demo --at noon x", exitUsage, "is no time")
+	want("put -t demo --at noon x", exitUsage, "is not a time")
 	want("put -t demo --delay -1s x", exitUsage, "negative")
 	want("recall W-1", exitUsage, "--topic")
 	want("transaction commit W-1", exitUsage, "--group")

@@ -55,7 +55,7 @@ func (f *dlqFlags) query(args []string, explicit bool) (q admin.DeadLetterQuery,
 	case f.all && narrowed:
 		return q, usagef("--all does not go with an id, --since or --until")
 	case explicit && !f.all && !narrowed:
-		return q, usagef("say which dead letters: --id, --since, --until or --all")
+		return q, usagef("select dead letters with --id, --since, --until or --all")
 	}
 	q.Since, q.Until, err = f.bounds()
 	return q, err

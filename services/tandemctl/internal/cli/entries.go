@@ -183,7 +183,7 @@ func (k *entryCommands[E]) update(example string) *cobra.Command {
 			return err
 		}
 		if len(fields) == 0 && !o.Create {
-			return usagef("nothing to change is given; see %s --help", cmd.CommandPath())
+			return usagef("name at least one setting to change; see %s --help", cmd.CommandPath())
 		}
 		o.ReplaceAttributes = cmd.Flags().Changed("attribute")
 		return k.change(cmd, func(t entryAPI[E]) (changedEntry[E], error) {

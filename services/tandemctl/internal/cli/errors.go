@@ -319,7 +319,8 @@ func wantsCommand(cmd *cobra.Command) error {
 		names = append(names, c.Name())
 	}
 	slices.Sort(names)
-	return usagef("%s wants one of its commands: %s; see %s --help", cmd.CommandPath(), strings.Join(names, ", "), cmd.CommandPath())
+	return usagef("%s needs one of its commands: %s; see %s --help",
+		cmd.CommandPath(), strings.Join(names, ", "), cmd.CommandPath())
 }
 
 // flagError names the nearest flag to one that does not exist.

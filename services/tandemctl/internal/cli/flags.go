@@ -107,7 +107,7 @@ func (s *spoken) Set(text string) error {
 	case err != nil:
 		return errors.New("write a whole number, such as 1000 or 1k")
 	case s.Value.Set(strconv.FormatInt(n*factor, 10)) != nil:
-		return errors.New("it is outside of what this flag takes")
+		return errors.New("the number is out of range for this flag")
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (f *readFlags) start(first, next int64) (int64, error) {
 	}
 	n, err := strconv.ParseInt(f.from, 10, 64)
 	if err != nil {
-		return 0, usagef("--from %q is none of first, last, next, a number, -N", f.from)
+		return 0, usagef("--from %q must be first, last, next, a number, or -N for the last N", f.from)
 	}
 	if strings.HasPrefix(f.from, "-") {
 		return max(first, next+n), nil
@@ -143,7 +143,8 @@ func (a *app) getCommand() *cobra.Command {
 
 func (a *app) getOffset(ctx context.Context, f *readFlags, offset int64) error {
 	if f.topic != "" || offset < 0 {
-		return usagef("--offset is a byte position from 0 in the log and goes without --topic")
+		return usagef("--offset is a byte position in the commit log: " +
+			"it cannot be negative, or be combined with --topic")
 	}
 	return a.withCluster(ctx, func(cluster *admin.Cluster) error {
 		b, err := cluster.Broker(a.broker)
@@ -177,13 +178,15 @@ func outsideOfLog(ctx context.Context, c *client.Client, offset int64, err error
 	if noStatus != nil || offset >= m.GetFirstOffset() && offset < m.GetReadableOffset() {
 		return err
 	}
-	return errdefs.Newf(errdefs.OutOfRange, "OFFSET_OUTSIDE", "offset %d is outside of what can be read, which is from %d to below %d", offset, m.GetFirstOffset(), m.GetReadableOffset()).
+	return errdefs.Newf(errdefs.OutOfRange, "OFFSET_OUTSIDE",
+		"offset %d cannot be read: the log starts at %d and ends before %d",
+		offset, m.GetFirstOffset(), m.GetReadableOffset()).
 		With("address", node.Address())
 }
 
 func (a *app) get(ctx context.Context, f *readFlags) error {
 	if f.topic == "" {
-		return usagef("--topic is missing, or --offset for the record at an offset of the log; `tandemctl queues` lists topics")
+		return usagef("give --topic, or --offset to read one record of the commit log; `tandemctl queues` lists topics")
 	}
 	if err := f.check(); err != nil {
 		return err
@@ -292,7 +295,8 @@ func namedQueues[Q any](f *readFlags, list func(topic string) ([]Q, error), queu
 	if near := closest(f.topic, topics); near != "" {
 		return nil, e.WithRemedy("did you mean %q? `tandemctl queues` lists all", near)
 	}
-	return nil, e.WithRemedy("`tandemctl queues` lists what there is; `tandemctl put --topic %s hello` begins it", f.topic)
+	return nil, e.WithRemedy("`tandemctl queues` lists the topics; "+
+		"`tandemctl put --topic %s hello` sends a first message", f.topic)
 }
 
 func emptyTopicError(topic string) *errdefs.Error {

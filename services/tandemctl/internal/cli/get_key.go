@@ -51,7 +51,7 @@ func timeBound(flag, text string) (time.Time, error) {
 	}
 	at, err := parseTime(text, time.Now())
 	if err != nil {
-		return at, usagef("--%s %q is no time; write 2026-01-31T12:00:00Z, or 2h for two hours ago", flag, text)
+		return at, usagef("--%s %q is not a time; write 2026-01-31T12:00:00Z, or 2h for two hours ago", flag, text)
 	}
 	return time.UnixMilli(max(at.UnixMilli(), 1)), nil
 }

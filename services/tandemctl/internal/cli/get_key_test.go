@@ -31,7 +31,7 @@ func TestGetByKey(t *testing.T) {
 		"--since 1h":                            {exitUsage, "--topic is missing"},
 		"-t demo --key a --id b":                {exitUsage, "exclude each other"},
 		"-t demo --key a --queue 1":             {exitUsage, "--queue does not go"},
-		"-t demo --key a --since noon":          {exitUsage, "is no time"},
+		"-t demo --key a --since noon":          {exitUsage, "is not a time"},
 		"-t demo --key a --since 1h --until 2h": {exitUsage, "is before"},
 	} {
 		r := ctl(t, s.Addr(), "", strings.Fields("get "+args)...)

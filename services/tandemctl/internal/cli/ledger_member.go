@@ -60,7 +60,7 @@ func (a *app) memberCommand(
 		Use: use, Short: short, Example: "  " + example, ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != len(words)-1 {
-				return usagef("the form is `ledger member %s`: %s", use, example)
+				return usagef("the usage is `ledger member %s`, for example: %s", use, example)
 			}
 			return a.withLedger(func(c *ledger.Client) error {
 				list, err := c.Members(cmd.Context())

@@ -76,7 +76,7 @@ func TestLedgerMember(t *testing.T) {
 		says, changes    string
 	}{
 		{"n2", "list", exitOK, "n1  b:1      voter   0    caught up\nn2  c:1      voter   60   silent", ""},
-		{"", "add n3", exitUsage, "the form is `ledger member add ID ADDRESS`", ""},
+		{"", "add n3", exitUsage, "the usage is `ledger member add ID ADDRESS`", ""},
 		{"", "remove n1", exitFailed, "Remove n1 (b:1) from the group?", ""},
 		{"", "remove n7 -y", exitFailed, "no member has this id", ""},
 		{"", "replace n1 n1 d:1 -y", exitUsage, "needs another id", ""},

@@ -45,7 +45,7 @@ func TestLedgerOfTwoGroups(t *testing.T) {
 		}
 	})
 	for args, says := range map[string]string{
-		"purge --before 3 -y": "several groups", "transfer n1": "several groups", "status": "different groups of one name",
+		"purge --before 3 -y": "several groups", "transfer n1": "several groups", "status": "different groups that have the same name",
 	} {
 		if r := ledgerCtl(t, g, "", strings.Fields(args)...); r.code != exitFailed || !strings.Contains(r.err, says) {
 			t.Errorf("%s: %+v", args, r)

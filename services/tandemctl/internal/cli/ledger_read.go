@@ -87,7 +87,7 @@ func (a *app) ledgerGetCommand() *cobra.Command {
 func (a *app) ledgerGetOne(ctx context.Context, f *ledgerReadFlags, text string) error {
 	index, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || index < 0 {
-		return usagef("%q is no index: a number from 0 on", text)
+		return usagef("%q is not an index: write a number, 0 or more", text)
 	}
 	return a.withLedgerAt(f.local, func(c *ledger.Client) error {
 		e, err := c.Get(ctx, index, f.consistency())

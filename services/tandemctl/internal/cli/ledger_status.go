@@ -54,7 +54,8 @@ func oneGroup(all []diagnosis.Member) error {
 		for _, b := range all {
 			s, o := a.Status, b.Status
 			if s.GetGroup() == o.GetGroup() && s.GetGroupIdSettled() && o.GetTerm() > 0 && s.GetGroupId() != o.GetGroupId() {
-				return ledger.ErrGroupUnclear.WithMsg("%s and %s are of different groups of one name", a.Addr, b.Addr).
+				return ledger.ErrGroupUnclear.WithMsg("%s and %s belong to different groups that have the same name",
+					a.Addr, b.Addr).
 					WithRemedy("if DNS or the addresses have led to the wrong node, correct them. Otherwise " +
 						"stop the nodes of the group that you do not use, and keep their folders")
 			}

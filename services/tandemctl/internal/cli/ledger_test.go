@@ -132,7 +132,7 @@ func TestLedgerUsage(t *testing.T) {
 		{[]string{"append", "--count", "0", "x"}, "--count 0"},
 		{[]string{"append", "--batch", "2", "--stream", "x"}, "either --batch or --stream"},
 		{[]string{"append", "-f", "x", "y"}, "either a body or --file"},
-		{[]string{"get", "x"}, `"x" is no index`},
+		{[]string{"get", "x"}, `"x" is not an index`},
 		{[]string{"get", "1", "2"}, "takes one index"},
 		{[]string{"get", "--from", "soon"}, "--from"},
 		{[]string{"tail", "x"}, "takes no argument"},

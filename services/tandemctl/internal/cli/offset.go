@@ -191,7 +191,7 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 				return err
 			}
 			if !cmd.Flags().Changed("queue") || !cmd.Flags().Changed("offset") || f.queue < 0 || offset < 0 {
-				return usagef("--queue and --offset are needed, from 0 on")
+				return usagef("--queue and --offset are required, and must not be negative")
 			}
 			return a.withAPI(cmd.Context(), func(api *adminAPI) error {
 				resp, err := adminv1.NewOffsetServiceClient(api).CommitOffset(cmd.Context(), &adminv1.CommitOffsetRequest{
@@ -284,7 +284,7 @@ func (f *resetFlags) request(now time.Time) (*adminv1.ResetOffsetsRequest, error
 	case notNumber == nil && offset >= 0:
 		req.To = &adminv1.ResetOffsetsRequest_Offset{Offset: offset}
 	default:
-		return nil, usagef("--to %q is none of first, next, a queue offset; or give --time", f.to)
+		return nil, usagef("--to %q must be first, next or a queue offset; or give --time instead", f.to)
 	}
 	return req, nil
 }
@@ -294,7 +294,8 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	if t, ok := operation.ParseTime(text, now); ok {
 		return t, nil
 	}
-	return time.Time{}, usagef("--time %q is none of 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970; without a zone it is UTC", text)
+	return time.Time{}, usagef("--time %q is not a time: write 2h (ago), 2026-05-01T12:00:00Z, "+
+		"or milliseconds since 1970; without a zone it is UTC", text)
 }
 
 func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {

@@ -40,6 +40,10 @@ With --traces the playground also serves the web console, which shows the traces
 With -o json the playground prints one object for each event: "ready" has all addresses, "ended"
 names a process that has ended, and "stopped" is the last.`
 
+func binaryUsage(service string) string {
+	return "path of the " + service + " `binary`; by default it is looked up beside tandemctl, then in PATH"
+}
+
 func (a *app) playgroundCommand() *cobra.Command {
 	var f playground.Options
 	var runsFor time.Duration
@@ -80,21 +84,17 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.BoolVar(&anyPorts, "any-ports", false, "take random ports, and leave the usual ones to other programs")
 	fs.BoolVar(&f.Broker, "broker", false,
 		"run each node as one process that contains its storage, its config sync and a proxy")
-	fs.StringVar(&f.BrokerBin, "broker-bin", "",
-		"path of the broker `binary`; by default it is looked up beside tandemctl, then in PATH")
+	fs.StringVar(&f.BrokerBin, "broker-bin", "", binaryUsage("broker"))
 	fs.BoolVar(&f.Traces, "traces", false, "record traces, and serve a console that shows them")
 	fs.BoolVar(&f.Rights, "rights", false, "enforce ACLs, and create an admin account")
 	fs.BoolVar(&f.Ledger, "ledger", false, "start a ledger of three nodes instead of a broker group")
-	fs.StringVar(&f.LedgerBin, "ledger-bin", "",
-		"path of the ledger `binary`; by default it is looked up beside tandemctl, then in PATH")
+	fs.StringVar(&f.LedgerBin, "ledger-bin", "", binaryUsage("ledger"))
 	fs.BoolVar(&f.NoConfigSync, "no-configsync", false, "start only storages, without topics, consumer groups and offsets")
-	fs.StringVar(&f.ConfigSyncBin, "configsync-bin", "",
-		"path of the configsync `binary`; by default it is looked up beside tandemctl, then in PATH")
+	fs.StringVar(&f.ConfigSyncBin, "configsync-bin", "", binaryUsage("configsync"))
 	fs.BoolVar(&f.NoProxy, "no-proxy", false, "start no proxy, so that RocketMQ's clients cannot connect")
 	fs.StringVar(&f.ProxyBin, "proxy-bin", "",
 		"path of the proxy `binary`; by default it is looked up beside the storage binary")
-	fs.StringVar(&f.StorageBin, "storage-bin", "",
-		"path of the storage `binary`; by default it is looked up beside tandemctl, then in PATH")
+	fs.StringVar(&f.StorageBin, "storage-bin", "", binaryUsage("storage"))
 	fs.DurationVar(&f.ReadyTimeout, "ready-timeout", time.Minute, "longest `time` to wait until the nodes are in sync")
 	fs.DurationVar(&runsFor, "for", 0, "stop after this `time`; 0 runs until Ctrl-C")
 	fs.Int64Var(&f.FileSize, "file-size", 64<<20,

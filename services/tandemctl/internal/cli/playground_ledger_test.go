@@ -117,7 +117,7 @@ func TestPlaygroundOfALedgerUsage(t *testing.T) {
 	}{
 		{[]string{"--async"}, "do not go with --ledger"},
 		{[]string{"--file-size", "5000"}, "not a multiple of 32"},
-		{[]string{"--ledger-bin", "/does/not/exist"}, "--ledger-bin /does/not/exist is no executable file"},
+		{[]string{"--ledger-bin", "/does/not/exist"}, "--ledger-bin /does/not/exist is not an executable file"},
 	} {
 		if r := ctl(t, "", "", append([]string{"playground", "--ledger"}, tc.args...)...); r.code != exitUsage || !strings.Contains(r.err, tc.want) {
 			t.Errorf("%v: %+v", tc.args, r)

@@ -57,7 +57,7 @@ func TestPlaygroundOfBrokersUsage(t *testing.T) {
 		"--ledger":                     "does not go with --ledger",
 		"--no-proxy":                   "a broker has all three services",
 		"--storage-bin=storage":        "goes with --broker-bin",
-		"--broker-bin=/does/not/exist": "--broker-bin /does/not/exist is no executable file",
+		"--broker-bin=/does/not/exist": "--broker-bin /does/not/exist is not an executable file",
 	} {
 		if r := ctl(t, "", "", "playground", "--broker", flag); r.code != exitUsage || !strings.Contains(r.err, want) {
 			t.Errorf("%s: %+v", flag, r)

@@ -139,7 +139,7 @@ func TestPlaygroundFromAStore(t *testing.T) {
 	args := []string{"playground", "--no-configsync", "--storage-bin", self(t), "--dir", dir, "--slaves", "0", "--for", "1ms", "--from"}
 
 	r := ctl(t, "", "", append(args, base)...)
-	if r.code != exitUsage || !strings.Contains(r.err, "but these have: "+filepath.Join(base, "broker", "store")) {
+	if r.code != exitUsage || !strings.Contains(r.err, "but these folders have one: "+filepath.Join(base, "broker", "store")) {
 		t.Errorf("%+v", r)
 	}
 	r = ctl(t, "", "", append(args, filepath.Join(base, "broker", "store"))...)
@@ -218,7 +218,7 @@ func TestPlaygroundTakesNoFolderOfOthers(t *testing.T) {
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "passwd"), []byte("mine"), 0o600))
 	args := []string{"playground", "--no-configsync", "--storage-bin", self(t), "--slaves", "0", "--for", "1ms", "--dir"}
 	r := ctl(t, "", "", append(args, dir)...)
-	if r.code != exitUsage || !strings.Contains(r.err, "has files and is no playground's") || strings.Contains(r.out, "rm ") {
+	if r.code != exitUsage || !strings.Contains(r.err, "does not belong to a playground") || strings.Contains(r.out, "rm ") {
 		t.Errorf("%+v", r)
 	}
 	if names, err := os.ReadDir(dir); err != nil || len(names) != 1 {

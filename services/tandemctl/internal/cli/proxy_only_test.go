@@ -147,7 +147,7 @@ var linesWithoutNodes = []struct {
 	{"archive list --archive $DIR", exitFailed, "no archive"},
 	{"archive verify --archive $DIR", exitFailed, "no archive"},
 	{"archive choose --archive $DIR --epoch 5f0c3a9e1b7d2468 --yes", exitFailed, "no archive"},
-	{"archive unpin --archive $DIR 5f0c3a9e1b7d2468 --yes", exitFailed, "no restored log"},
+	{"archive unpin --archive $DIR 5f0c3a9e1b7d2468 --yes", exitFailed, "pins no messages"},
 	{"restore $DIR/backup.tar $DIR/restored", exitOK, "restored"},
 	{"retire broker-a --dry-run", exitFailed, "no other broker group"},
 	{"standby switch $NODE --yes", exitFailed, "knows of no standby"},

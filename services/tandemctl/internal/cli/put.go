@@ -195,11 +195,11 @@ func (a *app) bodies(f *bodyFlags, args []string) (iter.Seq[[]byte], *error, err
 		if f.file != "-" {
 			file, err := os.Open(f.file)
 			if err != nil {
-				return nil, nil, &usageError{fmt.Errorf("cannot read the bodies: %w", err)}
+				return nil, nil, &usageError{fmt.Errorf("cannot read --file: %w", err)}
 			}
 			if fi, err := file.Stat(); err == nil && fi.IsDir() {
 				_ = file.Close() // only looked at
-				return nil, nil, usagef("cannot read the bodies: %s is a folder", f.file)
+				return nil, nil, usagef("cannot read --file: %s is a folder", f.file)
 			}
 			in = file
 		}

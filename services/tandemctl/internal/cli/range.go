@@ -36,11 +36,11 @@ func (a *app) rangeCommand() *cobra.Command {
 func (a *app) copyRange(ctx context.Context, f *rangeFlags) error {
 	switch {
 	case f.from < 0 || f.to < 0:
-		return usagef("offsets are byte positions from 0")
+		return usagef("--from and --to are byte positions, and must not be negative")
 	case f.to > 0 && f.to < f.from:
 		return usagef("--to %d lies before --from %d", f.to, f.from)
 	case f.file == "" && !f.force && isTerminal(a.out):
-		return usagef("these are raw bytes, not for a terminal: redirect them, use --file, or insist with --force")
+		return usagef("raw bytes are not written to a terminal: redirect stdout, use --file, or insist with --force")
 	}
 	return a.with(ctx, func(c *client.Client) error {
 		admin, err := c.Admin("")

@@ -55,7 +55,7 @@ func (a *app) repairCommand() *cobra.Command {
 // offsets returns what --range names; zeros without it.
 func (f *repairFlags) offsets() (from, to int64, err error) {
 	if f.source == "" {
-		return 0, 0, usagef("--from is missing: name the node whose bytes are right")
+		return 0, 0, usagef("--from is missing: name the node that has the intact data")
 	}
 	if f.rate < 0 {
 		return 0, 0, usagef("--rate %d is negative", f.rate)

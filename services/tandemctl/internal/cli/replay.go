@@ -301,7 +301,8 @@ func (r *replayer) put(ctx context.Context, m *client.StoredMessage) error {
 	case !client.Stored(res.GetStatus()):
 		name := client.StatusName(res.GetStatus())
 		return errdefs.Newf(errdefs.FailedPrecondition, name, "%s: a message was not stored", name).
-			With("kept_offset", m.GetOffset()).WithRemedy("%s; then replay again: what is there is skipped", res.GetReason())
+			With("kept_offset", m.GetOffset()).
+			WithRemedy("%s; then replay again, which skips the messages that are already stored", res.GetReason())
 	case res.GetStatus() != client.StatusOK:
 		r.weak++
 	}

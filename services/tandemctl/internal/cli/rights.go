@@ -151,7 +151,7 @@ func (a *app) revokeCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			rules, what := &configsyncv1.Rules{Rules: []*config.Rule{{}}}, "all rules"
 			if all && len(f.actions)+len(f.resources) > 0 {
-				return usagef("--all goes neither with --action nor with --resource")
+				return usagef("--all cannot be combined with --action or --resource")
 			}
 			if !cmd.Flags().Changed("action") {
 				f.actions = []string{"All"}

@@ -141,7 +141,7 @@ func (a *app) importRights(ctx context.Context, file string, f rightsImportFlags
 		return a.importExport(ctx, []byte(text), f)
 	}
 	if f.replace {
-		return usagef("--replace goes only with an export; delete the accounts that are to be imported again")
+		return usagef("--replace works only with an export; to import other accounts again, delete them first")
 	}
 	var found *aclimport.Accounts
 	if file != "" {

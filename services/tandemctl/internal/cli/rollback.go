@@ -125,10 +125,10 @@ func (a *app) rollbackShowCommand() *cobra.Command {
 
 func (a *app) rollbackShow(ctx context.Context, f *showFlags, addr, name string) error {
 	if f.raw && f.file == "" && !f.force && isTerminal(a.out) {
-		return usagef("these are raw bytes, not for a terminal: redirect them, use --file, or insist with --force")
+		return usagef("raw bytes are not written to a terminal: redirect stdout, use --file, or insist with --force")
 	}
 	if f.file != "" && !f.raw {
-		return usagef("--file goes with --raw")
+		return usagef("--file needs --raw")
 	}
 	return a.node(ctx, addr, func(_ *client.Client, admin *client.Admin) error {
 		if f.raw {
@@ -166,7 +166,7 @@ func (a *app) save(name string, over bool, note string, write func(io.Writer) (i
 		return usagef("%s exists; write over it with --force", name)
 	}
 	if err != nil {
-		return &usageError{fmt.Errorf("cannot write there: %w", err)}
+		return &usageError{fmt.Errorf("cannot write the file: %w", err)}
 	}
 	n, err := write(out)
 	if err = errors.Join(err, out.Close()); err != nil {

@@ -47,7 +47,7 @@ func (a *app) scrubCommand() *cobra.Command {
 
 func (f *scrubFlags) check() error {
 	if f.from < 0 || f.to < 0 || f.to != 0 && f.to <= f.from {
-		return usagef("--from %d and --to %d are no range", f.from, f.to)
+		return usagef("--from %d and --to %d are not a valid range of offsets", f.from, f.to)
 	}
 	if f.rate < 0 {
 		return usagef("--rate %d is negative", f.rate)

@@ -18,7 +18,7 @@ import (
 const statusPatience = 3 * time.Second
 
 // errWatchBroken says that the server of a watch has refused it, has gone away or hangs.
-var errWatchBroken = errors.New("the status is no longer sent")
+var errWatchBroken = errors.New("the server has stopped sending its status")
 
 // clusterStatus shows a cluster once.
 func (a *app) clusterStatus(ctx context.Context, api *adminAPI) error {

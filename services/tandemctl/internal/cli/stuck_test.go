@@ -312,9 +312,9 @@ func groupWithoutMembers(s *stage) {
 	s.run("offset reset -g committer -t plain --time 2999-01-01T00:00:00Z --dry-run", exitOK, "is in the future")
 
 	for line, says := range map[string]string{
-		"resend -g committer": "say which dead letters", "export --all": "--group is missing",
+		"resend -g committer": "select dead letters", "export --all": "--group is missing",
 		"resend -g committer --all --since 1h": "--all does not go", "show -g committer --all --raw": "needs one id",
-		"list -g committer --since noon": "is no time", "resend -g a.b --all": "position 1",
+		"list -g committer --since noon": "is not a time", "resend -g a.b --all": "position 1",
 	} {
 		s.run("dlq "+line, exitUsage, says)
 	}

@@ -65,7 +65,7 @@ var messageTypes = []string{"NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY"
 func (f *topicFlags) addType(attributes map[string]string) error {
 	kind := strings.ToUpper(f.kind)
 	if !slices.Contains(messageTypes, kind) {
-		return usagef("--type %q is none of %s", f.kind, strings.Join(messageTypes, ", "))
+		return usagef("--type %q is not one of %s", f.kind, strings.Join(messageTypes, ", "))
 	}
 	if other, both := attributes[typeAttribute]; both && !strings.EqualFold(other, kind) {
 		return usagef("--type %s contradicts --attribute %s=%s: give one of them", f.kind, typeAttribute, other)
@@ -116,6 +116,15 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	offer(cmd, "filter-type", "SINGLE_TAG", "MULTI_TAG")
 }
 
+// queueCountError refuses a number of queues that is out of range. A user who asks for no write queues probably wants
+// to stop sends, so the error names the way to do that.
+func queueCountError(flag string, n int32) error {
+	if flag == "write-queues" && n == 0 {
+		return usagef("--write-queues 0 is not within 1 and 65535; to stop sends to the topic, use --perm r")
+	}
+	return usagef("--%s %d is not within 1 and 65535", flag, n)
+}
+
 func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fields []string, err error) {
 	t = &config.Topic{Name: name}
 	given := cmd.Flags().Changed
@@ -137,7 +146,7 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 			continue
 		}
 		if q.n < 1 || q.n > 65535 {
-			return nil, nil, usagef("--%s %d is not within 1 and 65535", q.flag, q.n)
+			return nil, nil, queueCountError(q.flag, q.n)
 		}
 		*q.to = q.n
 		fields = append(fields, q.field)
@@ -145,7 +154,7 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 	if given("perm") {
 		perm, ok := operation.ParsePerm(f.perm)
 		if !ok {
-			return nil, nil, usagef("--perm %q is none of rw, r, w, -, a number", f.perm)
+			return nil, nil, usagef("--perm %q must be rw, r, w, - for none, or RocketMQ's number", f.perm)
 		}
 		t.Perm = &perm
 		fields = append(fields, "perm")

@@ -31,7 +31,7 @@ func TestDedupWindow(t *testing.T) {
 		{"update new --type fifo", exitOK, "dedup.window=0 " + fifo, ""},
 		{"update new --type NORMAL --dedup-window 1m", exitOK, "dedup.window=1m " + normal, ""},
 		{"get new", exitOK, "dedup.window=1m " + normal, ""},
-		{"create u --type ordered", exitUsage, "", "is none of NORMAL, FIFO"},
+		{"create u --type ordered", exitUsage, "", "is not one of NORMAL, FIFO"},
 		{"create u --type FIFO --attribute " + normal, exitUsage, "", "contradicts --attribute"},
 		{"create plain --dedup-window 0", exitOK, "-", ""},
 		{"update missing --dedup-window 1m", exitFailed, "", "there is none of that name"},

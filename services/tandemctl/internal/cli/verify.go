@@ -36,7 +36,8 @@ func (a *app) verifyCommand() *cobra.Command {
 				return usagef("verify takes two addresses: tandemctl verify 10.0.0.1:10911 10.0.0.2:10911")
 			}
 			if args[0] == args[1] {
-				return usagef("%s stands there twice: name two nodes, or look for damage in one with `tandemctl scrub %s`", args[0], args[0])
+				return usagef("%s is given twice: name two nodes, or look for damage in one with `tandemctl scrub %s`",
+					args[0], args[0])
 			}
 			return nil
 		},
@@ -62,7 +63,7 @@ func (f *verifyFlags) check() error {
 		return nil
 	}
 	if n, err := strconv.ParseInt(f.Until, 10, 64); err != nil || n < 0 {
-		return usagef("--until %q is none of end, min, an offset", f.Until)
+		return usagef("--until %q must be end, min or an offset", f.Until)
 	}
 	return nil
 }

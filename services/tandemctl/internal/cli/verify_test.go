@@ -45,7 +45,7 @@ DIFFERENT: the first byte that differs is at offset 7777
 			`"difference":{"offset":"7777","why":"BYTES","a":"37 38 39 30 31 32 33 34 35 36 37 38 39 30 31 32","b":"78 38 39 30 31 32 33 34 35 36 37 38 39 30 31 32"}}`+"\n",
 		"", a.Addr(), b.Addr())
 	ctl(t, "", "", "verify", a.Addr(), a.Addr()).want(t, exitUsage, "",
-		"tandemctl: ADDR stands there twice: name two nodes, or look for damage in one with `tandemctl scrub ADDR`\n", a.Addr())
+		"tandemctl: ADDR is given twice: name two nodes, or look for damage in one with `tandemctl scrub ADDR`\n", a.Addr())
 	began := timestamppb.Now()
 	for _, s := range []*clienttest.Storage{a, b} { // one process by two names
 		s.OnStatus(func(st *storagev1.StatusResponse) { st.NodeId, st.StartedAt = 3, began })

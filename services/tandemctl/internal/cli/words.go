@@ -180,10 +180,12 @@ func (a *app) tooLarge(err error) (what string, next []string, ok bool) {
 		return "", nil, false
 	}
 	if limit == int64(a.maxMessage) {
-		return fmt.Sprintf("the message is too large: with all that comes with it %d bytes, and this command's limit is %d", size, limit),
-			[]string{"allow more with --max-message " + enough(size)}, true
+		what = fmt.Sprintf("the message is too large: it takes %d bytes with its metadata, "+
+			"and this command's limit is %d", size, limit)
+		return what, []string{"allow more with --max-message " + enough(size)}, true
 	}
-	what = fmt.Sprintf("the message is too large for the storage: with all that comes with it %d bytes, and the limit there is %d", size, limit)
+	what = fmt.Sprintf("the message is too large for the storage: it takes %d bytes with its metadata, "+
+		"and the limit there is %d", size, limit)
 	if m[1] == "received" {
 		return what, []string{"raise maxMessageSize in the storage's configuration, or send less at a time"}, true
 	}
@@ -236,7 +238,7 @@ func (s *byteSize) Set(text string) error {
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
 	if err != nil || n < 0 || n > math.MaxInt64/factor {
-		return errors.New("write bytes, or a size such as 16MiB")
+		return errors.New("write a number of bytes, or a size such as 16MiB")
 	}
 	*s = byteSize(n * factor)
 	return nil

@@ -61,7 +61,7 @@ func TestByteSize(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "x", "-1", "9999999999999g", "5 TB"} {
-		if err := new(byteSize).Set(text); !strings.Contains(fmt.Sprint(err), "write bytes, or a size") {
+		if err := new(byteSize).Set(text); !strings.Contains(fmt.Sprint(err), "write a number of bytes, or a size") {
 			t.Errorf("%q passed: %v", text, err)
 		}
 	}

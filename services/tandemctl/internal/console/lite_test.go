@@ -29,7 +29,7 @@ func TestFormsCreateLiteTopicsAndLiteGroups(t *testing.T) {
 	d.post("/send", "step=review&topic=chat&body=x&lite_topic=a", 200, "Lite topic", "to chat on b?")
 	d.post("/send", "step=review&topic=chat&body=x&lite_topic=b", 200, "to chat on a?")
 	for _, x := range [][3]string{
-		{"/topic/create", "name=n&expiry=2h", "only in a topic of the type LITE"},
+		{"/topic/create", "name=n&expiry=2h", "needs a topic of the type LITE"},
 		{"/topic/create", "name=n&type=LITE&expiry=5m", `cannot be "5m"`},
 		{"/group/create", "name=n&model=exclusive", "Parent topic is empty"},
 		{"/send", "topic=chat&body=x", "Lite topic is missing"},

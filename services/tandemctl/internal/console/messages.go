@@ -68,7 +68,7 @@ func cursorOf(r *http.Request) (cursor, error) {
 	millis, timeErr := strconv.ParseInt(first, 10, 64)
 	skip, skipErr := strconv.Atoi(second)
 	if timeErr != nil || skipErr != nil || skip < 0 || skip > maxSkip {
-		return cursor{}, errdefs.Invalid("from", "%q is no place in a list", text).
+		return cursor{}, errdefs.Invalid("from", "%q is not a valid position in the list", text).
 			WithRemedy("begin at the first page, or narrow the search")
 	}
 	return cursor{time.UnixMilli(millis), skip}, nil

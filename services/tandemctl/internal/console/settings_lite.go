@@ -26,7 +26,7 @@ func expirySetting() setting[*config.Topic] {
 				return nil
 			}
 			if f.get("type") != rocketmq.TypeLite {
-				return errdefs.Invalid("expiry", "only in a topic of the type LITE").
+				return errdefs.Invalid("expiry", "needs a topic of the type LITE").
 					WithRemedy("choose that type, or write `never`")
 			}
 			t.Attributes[rocketmq.AttributeLiteExpiration], err = operation.ParseLiteExpiry("expiry", text)

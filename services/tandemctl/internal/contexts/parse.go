@@ -59,7 +59,7 @@ func (c *Context) set(key string, value any) error {
 	case texts[key] != nil && isText:
 		*texts[key] = text
 	case texts[key] != nil:
-		return fmt.Errorf("%s: %v is no text", key, value)
+		return fmt.Errorf("%s: %v is not a string", key, value)
 	default:
 		on, known := map[string]bool{
 			"true": true, "yes": true, "on": true, "false": false, "no": false, "off": false,

@@ -31,7 +31,7 @@ func TestBadFilesSayWhatIsWrong(t *testing.T) {
 		"addr: a":                 `addr: "a" is no address`,
 		"addr: http://a:1/":       "is no address",
 		"addr: a:1\ntls: maybe":   "tls: maybe is neither true nor false",
-		"addr: a:1\ntls-ca: [a]":  "tls-ca: [a] is no text",
+		"addr: a:1\ntls-ca: [a]":  "tls-ca: [a] is not a string",
 		"addr: a:1\naddr: b:1":    "line and column [2:1]",
 		"addr: a:1\ntls-ca: \"ca": "line and column [2:",
 	} {

@@ -23,7 +23,8 @@ func checkStore(from string) error {
 		return nil
 	}
 	if inner := storesIn(from); len(inner) > 0 {
-		return invalidf("--from %s has no commitlog folder, but these have: %s", from, strings.Join(inner, ", "))
+		return invalidf("--from %s has no commitlog folder, but these folders have one: %s",
+			from, strings.Join(inner, ", "))
 	}
 	return invalidf("--from %s has no commitlog folder with files: name the folder that RocketMQ calls storePathRootDir", from)
 }

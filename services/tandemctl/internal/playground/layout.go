@@ -83,7 +83,7 @@ func serviceBinary(service, name string) (string, error) {
 		if path, err := exec.LookPath(name); err == nil {
 			return filepath.Abs(path)
 		}
-		return "", invalidf("--%s-bin %s is no executable file", service, name)
+		return "", invalidf("--%s-bin %s is not an executable file", service, name)
 	}
 	self, err := os.Executable()
 	if err != nil {

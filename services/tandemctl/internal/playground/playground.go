@@ -103,7 +103,8 @@ func claim(dir string) (io.Closer, error) {
 	}
 	mark := filepath.Join(dir, MarkFile)
 	if _, err := os.Lstat(mark); err != nil && len(names) > 0 {
-		return nil, invalidf("--dir %s has files and is no playground's (there is no %s in it): name a new or empty folder", dir, MarkFile)
+		return nil, invalidf("--dir %s is not empty, and does not belong to a playground (it has no %s): "+
+			"name a new or empty folder", dir, MarkFile)
 	}
 	lock, err := durable.Lock(vfs.OS(), mark)
 	if errors.Is(err, vfs.ErrLocked) {

@@ -39,7 +39,7 @@ func (p *Playground) await(ctx context.Context, late string, progress func(shown
 				WithRemedy("see %s and %s", n.LogFile, n.Config)
 		case <-ctx.Done():
 			return errdefs.Newf(errdefs.DeadlineExceeded, "NOT_IN_SYNC", "%s: %s", late, shown).
-				WithRemedy("give it more with --ready-timeout; the logs are under %s", p.Dir)
+				WithRemedy("allow more time with --ready-timeout; the logs are under %s", p.Dir)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
