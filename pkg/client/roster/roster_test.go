@@ -15,9 +15,16 @@ import (
 
 var errDead = errors.New("dead")
 
-// admitted lists a node for each word and returns, for each, + where it is used, - where it is of another group, ? where
-// that is unsure, and x where it does not answer. A word is the brokerName, then for a master ALIVE/SIZE. With ~ before
-// it the node answers late, with ! never; with = before that it is a config sync node. After # comes the id of its log.
+// admitted lists one node for each word of nodes, and returns one mark for each node. A word has the form
+// [=][~|!]NAME[ALIVE/SIZE][#LOG]:
+//
+//	=           a config sync node; otherwise a storage
+//	~, !        the node answers late, or never
+//	NAME        its brokerName, one letter
+//	ALIVE/SIZE  a master's count of living nodes, and the size of its broker group
+//	#LOG        the id of its log
+//
+// The marks are + (used), - (of another broker group), ? (unsure) and x (no answer).
 func admitted(t *testing.T, o roster.Options, nodes string) (marks string) {
 	r := roster.New(o)
 	var asks []roster.Ask
