@@ -1,4 +1,4 @@
-# Tandem. `make help` explains every target.
+# Tandem. `make help` lists the targets. The comment above a target names its variables, with examples.
 
 SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -57,7 +57,7 @@ may-mount = $$([ $$(id -u) = 0 ] || ! unshare -Urm true 2>/dev/null || echo unsh
 ##@ Every day
 
 .PHONY: help
-help: ## Show this list.
+help: ## Show this list. The Makefile names the variables above each target.
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
 	  /^[a-z][a-z-]*:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -67,7 +67,7 @@ build: ## Build the static binaries into bin/.
 	@go build -ldflags '$(LDFLAGS)' -o $(BIN)/ $(addprefix ./services/,$(SERVICES))
 
 .PHONY: demo
-demo: build ## The main job, start to end: a RocketMQ store replicated through kills, a consumer on both sides, a ledger's elections, all verified.
+demo: build ## Replicate a RocketMQ store through kills, elect ledger leaders, and verify all.
 	@go run ./deploy/e2e/demo -bin $(BIN)
 
 # Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
@@ -77,13 +77,15 @@ GOTEST := go test -vet=off -shuffle=on -toolexec 'env GOGC=400'
 # A regular expression that matches any word of a list.
 any = ($(call either,$(1)))
 
+# It takes a sample of each sweep, and builds no program.
 # Tests mark themselves as heavy or as sequential with pkg/testkit/testmark.
 .PHONY: test
-test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
+test: ## Run the unit and service tests, except for the slowest.
 	@TANDEM_TEST_SKIP=heavy $(GOTEST) -short -p 4 -parallel 4 -timeout 9m $(PKGS)
 
+# It also checks that gen/, go.mod and the licenses are up to date.
 .PHONY: lint
-lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos and pkg/ keep what the releases had, and that gen/ and go.mod are up to date.
+lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint all code, and check that the APIs keep what earlier versions had.
 	$(BUF) lint
 	$(BUF) format --diff --exit-code
 	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
@@ -122,7 +124,7 @@ api-reference: $(BUF) $(PROTODOC)
 	@$(call api-page,node-api.md) --path proto/tandem
 
 .PHONY: reference
-reference: ## Generate the reference pages for keys and commands, and the examples with every key, from the code.
+reference: ## Generate the reference pages and the example configurations from the code.
 	@go test -vet=off -count=1 ./services/tandemctl/internal/reference -update
 
 .PHONY: clean
@@ -132,7 +134,7 @@ clean: ## Remove what was built.
 ##@ More tests, and benchmarks
 
 .PHONY: test-long
-test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
+test-long: ## Run what make test shortens or skips, such as whole sweeps and large files.
 	@args=$$(.ci/long-tests); $(GOTEST) -timeout 15m $$args
 
 # One goroutine runs each test of these packages, so the race detector would only make them ten times as long.
@@ -142,41 +144,45 @@ NO_RACE := archtest groups/inflight failover/epoch consensus(/.*)? tables/table(
 # By default the detector maps its own memory anew for each allocation above 64 KiB, which costs page faults.
 RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
 
+# It includes the heaviest tests and those that run bin/. It needs a C compiler.
 .PHONY: race
-race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
+race: build ## Run the tests with the race detector.
 	@pkgs=$$(go list $(PKGS) | grep -Ev '/(internal|pkg)/$(call any,$(NO_RACE))$$'); \
 	  CGO_ENABLED=1 GORACE='$(RACE_OPTIONS)' TANDEM_TEST_BIN=$(abspath $(BIN)) \
 	  TANDEM_TEST_SKIP=sequential $(GOTEST) -race -short -p 3 -timeout 30m $$pkgs
 
+# With LATE=derived/dispatch, that task wakes up late.
 # Sweeps are left out: pauses only make them long.
 .PHONY: delays
-delays: ## The service tests with pauses where goroutines meet, to find races (LATE=derived/dispatch: that task wakes up late).
+delays: ## Run the service tests with added pauses, to find races.
 	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip CrashPoints \
 	  $(if $(filter file,$(origin PKGS)),./services/*/app ./services/tandemctl/internal/cli ./pkg/client/...,$(PKGS))
 
 # The tag selects the files for macOS wherever Linux can run them.
 .PHONY: test-portable
-test-portable: ## The tests of the broker, the storage and the file system with the code for macOS.
+test-portable: ## Test the broker and the storage with the code for macOS.
 	@TANDEM_TEST_SKIP=heavy $(GOTEST) -tags portable -short -p 4 -parallel 4 -timeout 9m \
 	  ./services/broker/... ./services/storage/app ./services/storage/internal/replication/... ./pkg/vfs ./pkg/mappedfile
 
 .PHONY: soak
-soak: ## The timing tests at full length (minutes instead of milliseconds).
+soak: ## Run the timing tests for minutes instead of milliseconds.
 	TANDEM_SOAK=1 go test -count=1 -p 1 -timeout 60m ./services/storage/... ./services/configsync/... ./services/proxy/...
 
 .PHONY: fuzz
-fuzz: ## Each fuzz target for 30 s.
+fuzz: ## Run each fuzz target for 30 s.
 	@for p in $$(go list $(PKGS)); do \
 	  for f in $$(go test -list '^Fuzz' $$p | grep '^Fuzz' || true); do go test -run '^$$' -fuzz "^$$f$$" -fuzztime 30s $$p; done; done
 
+# Variables: REF=commit ROWS=3,15 ROUNDS=5 LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m SECURE=1 PROFILE=folder
 .PHONY: bench
-bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m SECURE=1 PROFILE=folder).
+bench: ## Compare the speed with RocketMQ, NATS and hashicorp/raft, or with a revision.
 	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
 	  $(if $(WARM),-warm $(WARM)) $(if $(SUSTAIN),-sustain $(SUSTAIN)) $(if $(ROUNDS),-rounds $(ROUNDS)) \
 	  $(if $(filter-out 0,$(SECURE)),-secure)
 
+# The programs check the configurations that the chart renders. It needs micromamba.
 .PHONY: lint-deploy
-lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts and the workflow (needs micromamba).
+lint-deploy: build $(CHARTS) $(ACTIONS) ## Check the Helm chart, the shell scripts and the workflows.
 	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests .ci/licenses .ci/logs $$(find deploy -name '*.sh')
 	$(ACTIONS)/bin/actionlint -shellcheck $(CHARTS)/bin/shellcheck .github/workflows/*.yaml
 	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
@@ -185,9 +191,12 @@ DURATION ?= 10m
 
 REPLAY ?= 1
 
+# The same command resumes an interrupted run.
+# Variables: SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby,5x3 FORM=broker,services DURATION=10m
+#   FAULTS=kill,hang ORDINARY=1 DISTANCE=far FORCED=1 TWICE=1 REPLAY=0
 # The changed runtime has all packages compiled anew.
 .PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby,5x3 FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 DISTANCE=far FORCED=1 TWICE=1 REPLAY=0).
+simulate: ## Run whole clusters under faults on a simulated network, disks and clock.
 	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
 	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
 	  go test -c -vet=off -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
@@ -195,94 +204,131 @@ simulate: ## Whole clusters under faults on a simulated network, disks and clock
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
 	  $(if $(filter 1,$(ORDINARY)),-ordinary) -distance $(or $(DISTANCE),mixed)
 
+# It then adds a broker group, and takes 10 minutes in all.
+# Variables: BROKERS=1,5,20 TOPICS=1000
 .PHONY: simulate-growth
-simulate-growth: ## Tables of what idle nodes and an operator's tasks cost with more broker groups; then one is added (BROKERS=1,5,20 TOPICS=1000; 10 minutes).
+simulate-growth: ## Show what idle nodes and an operator's tasks cost with more broker groups.
 	@go test -vet=off -count=1 -timeout 0 -v ./deploy/e2e/sim -run 'TestGrowth|BehindOneThinLink' -groups $(or $(BROKERS),1$(comma)5$(comma)20) -topics $(or $(TOPICS),1000)
 
+# The rules are those of the archive, of disaster recovery and of confirmed changes.
+# Variables: RULE=7, RULE=disaster or RULE=change
 .PHONY: simulate-mutants
-simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
+simulate-mutants: ## Leave out one rule at a time, and show which simulated check then fails.
 	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
 
 ##@ End-to-end scenes (DRY=1 only lists them; TESTFLAGS=-keep passes flags to go test)
 
+# It plays both directions with each version, takes about 20 minutes, and needs Java 17 and Maven.
 .PHONY: interop
-interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 20 minutes).
+interop: build ## Replicate between Tandem and the real RocketMQ 4.9.7 to 5.5.0.
 	@$(call play,interop,$(call subtests,Scenario,$(SCENES)),-parallel 2)
 
 # How nodes run: as separate services, as brokers, or mixed.
 FORM ?= services
 
+# It needs Java 17, Maven, pip, npm and Cargo.
+# Variables: CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1
 .PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++), Spring and mqadmin against the proxy (CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
+clients: build ## Run RocketMQ's gRPC and classic clients, Spring and mqadmin against the proxy.
 	@$(call play,clients/run,$(call tests,protos)|$(call subtests,Layout,$(or $(LAYOUTS),all)),-form $(FORM) \
 	  -clients='$(CLIENTS)' -only='$(ONLY)' $(if $(filter-out 0,$(RIGHTS)),-rights))
 
+# It takes 10 to 15 minutes, and needs Java 17 and Maven.
+# Variables: COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1
 .PHONY: parity
-parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1; Java 17, Maven; 10 to 15 minutes).
+parity: build ## Compare what generated applications see on RocketMQ 5.5 and on Tandem.
 	@$(if $(ONLY),$(if $(filter-out 0,$(SEED)),,$(error ONLY needs the SEED of the run that has printed those numbers)))
 	@$(call play,parity,$(call tests,parity),-form $(FORM) -seed $(or $(SEED),0) -scenarios $(or $(COUNT),1000) \
 	  -only='$(ONLY)' -ref='$(REF)' $(if $(filter-out 0,$(TRACES)),-traces))
 
+# One account sends ten times its quota, and the other's p99 must stay within 1.5 times. It takes 3 minutes, and needs a
+# quiet machine.
+# Variables: FORM=broker
 .PHONY: quotas
-quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
+quotas: build ## Check that an account far above its quota does not slow another account.
 	@$(call play,scale,$(call subtests,Scale,quotas),-form $(FORM))
 
+# It plays both forms and a failover, and needs pip and openssl.
 .PHONY: admin-api
-admin-api: build $(PYGRPC) $(GRPCURL) ## A Python program calls every method of the admin API, in both forms and through a failover; the guide's commands and programs run (pip, openssl).
+admin-api: build $(PYGRPC) $(GRPCURL) ## Call every method of the admin API from Python, and run the guide's examples.
 	@TANDEM_TEST_BIN=$(abspath $(BIN)) TANDEM_TEST_PYTHON=$(abspath $(PYGRPC))/bin/python TANDEM_TEST_GRPCURL=$(abspath $(GRPCURL)) \
 	  go test -vet=off -count=1 -v -timeout 6m -run 'TestPythonCallsEveryMethod|TestAdminAPIPages' ./deploy/e2e/adminapi ./deploy/e2e/pages
 
 CHROMIUM ?= chromium
 
+# It plays each page, a failover, a resend, a login and 10,000 topics, and saves bin/screenshots.
+# Variables: CHROMIUM=path
 .PHONY: console
-console: build ## The web console in headless Chromium: each page, a failover, a resend, a login, 10,000 topics; screenshots in bin/screenshots (CHROMIUM=path).
+console: build ## Test the web console in headless Chromium.
 	go test -C deploy/e2e/console -count=1 -v -timeout 10m -chromium $(CHROMIUM) -bin $(abspath $(BIN)) -shots $(abspath $(BIN))/screenshots
 
 SCENES ?= all
 
+# All scenes take 9 minutes.
+# Variables: SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual
 # In pause/5, the layout is the third level of the test's name, after the form.
 .PHONY: failover-scenes
-failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
+failover-scenes: build ## Test the automatic failover of broker groups, one kind of fault at a time.
 	@$(call play,failover,$(subst /,$$//^,$(call tests,$(SCENES))),-parallel 8 -form $(FORM) $(addprefix -layout=,$(filter-out all,$(LAYOUT))), \
 	  $(may-mount))
 
+# Each scene takes 2 to 6 minutes. It needs Java 17, Maven and haproxy.
+# Variables: SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master
+#   SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq
 .PHONY: pauses
-pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
+pauses: build ## Measure failed sends and pauses of 36 clients in restarts and faults.
 	@$(call play,pauses,$(call subtests,Pause,$(SCENES)),-parallel 2 $(if $(SETUPS),-setups $(SETUPS)))
 
+# With OMIT=1, each procedure must fail without any one of its needed steps. It needs Java 17, Maven and iproute2.
+# Variables: SCENES=upgrade,add-node RELEASE5=folder RELEASE7=folder
 .PHONY: procedures
-procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE7=folder; Java 17, Maven, iproute2).
+procedures: build ## Run the commands of the manual's procedures on machines in namespaces.
 	@$(call play,procedures,$(call subtests,$(if $(filter-out 0,$(OMIT)),Omit,Procedure),$(SCENES)), \
 	  -parallel 3 -release5='$(RELEASE5)' -release7='$(RELEASE7)')
 
+# Members are killed, frozen, cut off and wiped, and meet a full disk and nodes of another group.
+# Variables: DURATION=10m SEED=n
 .PHONY: torture-ledger
-torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
+torture-ledger: build ## Put ledgers under load and faults, and check their histories.
 	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0),$(may-mount))
 
+# Variables: SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,purge
 .PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 6, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,purge).
+ledger-scenes: build ## Upgrade a ledger under load, and append 20 million entries within 1 GiB.
 	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 upgrade6 purge)))
 
+# LAYOUT=witness plays the scenes faults and rolling on a pair with a witness.
+# Variables: DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n
 .PHONY: torture-proxy
-torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, dropped answers, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n; LAYOUT=witness: faults and rolling on a pair with a witness).
+torture-proxy: build ## Account for every message while RocketMQ's clients work through faults.
 	@$(call play,proxyfaults,$(call tests,$(SCENES)),-form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -seed $(or $(SEED),0))
 
+# It needs root and 15 GiB of memory.
+# Variables: DURATION=10m RATE=200
 .PHONY: retention
-retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
+retention: build ## Write 200 MB/s into a log of 4 GiB, with a consumer and a stopped slave.
 	@$(call play,scale,$(call subtests,Scale,retention),-form services -duration $(DURATION) -rate $(or $(RATE),200))
 
+# The scenes have 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics,
+# their expiry, an urgent message behind a million, and a log of 10 GiB in 128 MiB. It needs root and cgroups v1.
+# Variables: SCENES=pulls,receives,clients,large,lite,waves,urgent,longlog FORM=broker DURATION=10m ROCKETMQ=1
+#   PROFILE=folder
 .PHONY: scale
-scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, an urgent message behind a million, and a log of 10 GiB in 128 MiB (SCENES=pulls,receives,clients,large,lite,waves,urgent,longlog FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
+scale: build ## Test very many clients and lite topics, overload, and a long log.
 	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=pulls receives clients large lite waves urgent longlog)), \
 	  -form $(FORM) -duration $(DURATION) -profile='$(PROFILE)' $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq))
 
+# The scenes have 1 million delayed messages, 10 million waiting ones, and 100,000 transactions.
+# Variables: SCENES=delayed,waiting,transactions
 .PHONY: delivery
-delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
+delivery: build ## Deliver many delayed messages and transactions through changes of the master.
 	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=delayed waiting transactions)), \
 	  -form services -duration $(DURATION))
 
+# No alert may fire while all is well or in a rolling restart, and each must fire for its fault. It needs micromamba.
+# Variables: SCENES=healthy,outage
 .PHONY: monitoring
-monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: silent when healthy and in a rolling restart, each alert for its fault (SCENES=healthy,outage; micromamba).
+monitoring: build $(PROM) ## Test the alerts and dashboards in a real Prometheus.
 	@$(call play,monitoring,$(call subtests,Scene,$(SCENES)),-parallel 20 -prometheus $(PROM)/bin/prometheus, \
 	  $(may-mount))
 
@@ -291,15 +337,20 @@ S3_minio     := $(MINIO)/bin/minio
 S3_seaweedfs := $(SEAWEED)/bin/weed
 short        := $(if $(filter-out 0,$(SHORT)),-short)
 
+# It also reads 5 GB of old messages, and measures the archive's cost for sends and starts. FAILING is the percentage of
+# requests that fail. It takes 25 minutes, and needs Java 17, Maven and micromamba.
+# Variables: FORM=broker SCENES=refused,loss,history,cost,year SHORT=1 S3=seaweedfs FAILING=2
 .PHONY: archive
-archive: build $(if $(filter seaweedfs,$(S3)),$(SEAWEED),$(MINIO)) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO or SeaweedFS; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1 S3=seaweedfs; FAILING=2: that percentage of requests fail; Java 17, Maven, micromamba; 25 minutes).
+archive: build $(if $(filter seaweedfs,$(S3)),$(SEAWEED),$(MINIO)) ## Destroy all nodes under load, and restore them from MinIO or SeaweedFS.
 	@$(call play,archive,$(call tests,$(if $(short),$(SCENES:all=refused loss),$(SCENES))),-form $(FORM) $(short) \
 	  -server $(abspath $(or $(S3_$(S3)),$(error S3 must be minio or seaweedfs))) -failing $(or $(FAILING),0))
 
 KILLS ?= 100
 
+# It also tests the return of a follower that was cut off.
+# Variables: KILLS=100
 .PHONY: failover
-failover: build ## How soon the next leader acknowledges after a kill -9, and what the return of a cut-off follower does (KILLS=100).
+failover: build ## Measure how soon a ledger has a new leader after kill -9.
 	@$(call play,ledgerfaults,$(call tests,kill-leader isolate-follower),-kills $(KILLS) -duration 1m)
 
 ##@ Continuous integration
@@ -311,16 +362,18 @@ ci-code ci-system ci-processes $(NIGHTLY): export TANDEM_TEST_STRICT := 1
 
 # The stages run one after the other: on two cores, a busy neighbour makes a harness miss its bounds on time.
 .PHONY: ci
-ci: ## What CI runs: ci-code, then ci-system, with the time of each stage.
+ci: ## Run ci-code and then ci-system, and show the time of each stage.
 	@.ci/stage ci-code $(MAKE) ci-code
 	@.ci/stage ci-system $(MAKE) ci-system
 
+# It needs a C compiler and micromamba.
 .PHONY: ci-code
-ci-code: ## The first half of ci: lint-deploy, test, test-long and race (a C compiler, micromamba).
+ci-code: ## Run lint-deploy, test, test-long and race.
 	@for target in lint-deploy test test-long race; do .ci/stage $$target $(MAKE) $$target; done
 
+# It needs Java 17, Maven, pip, npm, Chromium and micromamba.
 .PHONY: ci-system
-ci-system: build ## The second half: the demo, the console, automatic failover, a restore from MinIO, one version of RocketMQ beside it, its clients, the simulation and lint (Java 17, Maven, pip, npm, Chromium, micromamba).
+ci-system: build ## Run the demo, short end-to-end scenes, the simulation and lint.
 	@$(MAKE) -j 2 ci-processes ci-background
 
 # Neither simulated time nor a linter minds a wait for the CPU, so they take only what the other stages leave.
@@ -355,37 +408,41 @@ ci-processes:
 	@.ci/stage parity $(MAKE) -o build parity FORM=broker SEED=2 COUNT=24 TESTFLAGS=-short
 
 .PHONY: nightly $(NIGHTLY)
-nightly: ## What takes too long for ci: test-portable and the targets below, each also after another one has failed.
+nightly: ## Run test-portable and the targets below, even after one has failed.
 	@code=0; for part in $(NIGHTLY); do .ci/stage $$part $(MAKE) $$part || code=1; done; exit $$code
 
-vulnerabilities: $(VULNS) ## Known vulnerabilities that the programs or pkg/ can reach, also in this version of Go (VULNDB=file:///folder).
+# Variables: VULNDB=file:///folder
+vulnerabilities: $(VULNS) ## Look for known vulnerabilities in the modules and in this version of Go.
 	$(VULNS) $(addprefix -db=,$(VULNDB)) ./services/... ./pkg/...
 
-nightly-simulate: ## The simulation with three seeds that are made from today's date (SEEDS=1-20).
+# Variables: SEEDS=1-20
+nightly-simulate: ## Run the simulation with three seeds that are made from today's date.
 	@today=$$(date -u +%y%m%d); $(MAKE) simulate SEEDS=$(or $(SEEDS),$${today}1-$${today}3)
 
-nightly-zones: ## Five simulated broker groups lose one zone of three, in both forms (LAYOUT=20x3 SEEDS=1).
+# Variables: LAYOUT=20x3 SEEDS=1
+nightly-zones: ## Let five simulated broker groups lose one zone of three, in both forms.
 	@$(MAKE) simulate ORDINARY=1 FAULTS=zone-loss DISTANCE=near DURATION=1s LAYOUT=$(or $(LAYOUT),5x3) SEEDS=$(or $(SEEDS),$$(date -u +%y%m%d))
 
-nightly-procedures: procedures ## All procedures.
+nightly-procedures: procedures ## Run all procedures.
 
-nightly-compose: images ## The images, and the demo in their containers.
+nightly-compose: images ## Build the images, and run the demo in their containers.
 	@$(MAKE) compose-demo
 
-nightly-pauses: pauses ## All scenes of pauses, with brokers and with separate services.
+nightly-pauses: pauses ## Run all scenes of pauses, with brokers and with separate services.
 
 ##@ Releases, deployments and tools
 
+# It needs git and micromamba.
 # A snapshot needs no tag and publishes nothing.
 .PHONY: dist
-dist: $(RELEASER) ## Archives for Linux, macOS and Windows, and their checksums, in dist/ (needs git and micromamba).
+dist: $(RELEASER) ## Build the archives for Linux, macOS and Windows into dist/.
 	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
 	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
 	@rm -rf dist/*_{linux,darwin,windows}_* dist/*.json dist/config.yaml
 	@ls dist/*
 
 .PHONY: licenses
-licenses: ## Collect the licenses of the linked modules for the archives and the images, after a change of go.mod.
+licenses: ## Collect the licenses of the linked modules, after a change of go.mod.
 	@.ci/licenses >$(LICENSES)
 
 .PHONY: images
@@ -398,11 +455,13 @@ images: ## Build the container images from bin/ (needs a Docker engine).
 images: build
 
 .PHONY: compose-demo
-compose-demo: ## The demo's story across ten containers (needs make images and a Docker engine).
+compose-demo: ## Run the demo across ten containers (needs make images and a Docker engine).
 	@go run ./deploy/e2e/demo -compose deploy/compose.yaml -bin $(BIN)
 
+# It needs root, micromamba, Docker, Java 17, Maven and pip.
+# Variables: FORM=services SCENES=brokers,pair,ledger
 .PHONY: kubernetes
-kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services SCENES=brokers,pair,ledger; root, micromamba, Docker, Java 17, Maven, pip).
+kubernetes: build $(CHARTS) $(KUBE) ## Test the Helm chart on a single-node cluster, under RocketMQ's clients.
 	@$(call play,kubernetes,$(call tests,$(SCENES:all=ledger brokers)),-form $(if $(filter file,$(origin FORM)),broker,$(FORM)), \
 	  PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH")
 
