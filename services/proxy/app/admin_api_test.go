@@ -165,11 +165,14 @@ func TestTheAuditLogHasTheCallerAndTheResultOfEachChange(t *testing.T) {
 		return !strings.Contains(line, `"account":"`+user.account.key+`","address":"127.0.0.1:`)
 	})
 	want := []string{
-		`"resource":"Topic:$","target":"validate_only=true","decision":"allowed","dryRun":true,"version"`,
-		`"resource":"Topic:$","decision":"allowed","version"`,
-		`"target":"broker=x node_id=0 force=true","decision":"allowed","reason":"NO_SUCH_BROKER"`,
-		`"Group:$","target":"broker=x group=$ validate_only=true","decision":"allowed","dryRun":true,` +
-			`"reason":"NO_SUCH_BROKER"`,
+		`"resource":"Topic:$","target":"validate_only=true","fields":"topic.name=\"$\" validate_only=true",` +
+			`"decision":"allowed","dryRun":true,"version"`,
+		`"resource":"Topic:$","fields":"topic.name=\"$\"","decision":"allowed","version"`,
+		`"target":"broker=x node_id=0 force=true","fields":"broker=\"x\" node_id=0 force=true",` +
+			`"decision":"allowed","reason":"NO_SUCH_BROKER"`,
+		`"Group:$","target":"broker=x group=$ validate_only=true",` +
+			`"fields":"broker=\"x\" group=\"$\" validate_only=true",` +
+			`"decision":"allowed","dryRun":true,"reason":"NO_SUCH_BROKER"`,
 	}
 	if !slices.EqualFunc(lines, want, func(line, part string) bool { return strings.Contains(line, user.named(part)) }) {
 		t.Errorf("the log has:\n%s", data)
