@@ -13,7 +13,7 @@ import (
 
 const modeOff, modeAudit, modeEnforce = "off", "audit", "enforce"
 
-const codeRightsNoMaster = "RIGHTS_NO_MASTER"
+const reasonRightsNoMaster = "RIGHTS_NO_MASTER"
 
 func (s *RightsStatus) fault(code string, p *config.ProcessRights, reason, remedy string) {
 	s.Problems = append(s.Problems,
@@ -63,7 +63,7 @@ func (s *RightsStatus) examine() {
 		s.fault(ErrSeveralHomes.Reason,
 			nil, "several broker groups keep accounts: "+strings.Join(homes, ", "), ErrSeveralHomes.Remedy)
 	case len(homes) == 1 && !led:
-		s.fault(codeRightsNoMaster,
+		s.fault(reasonRightsNoMaster,
 			&config.ProcessRights{Group: homes[0]}, fmt.Sprintf("no node of %s takes changes of accounts", homes[0]), "see `tandemctl status`")
 	}
 	if len(ids) > 1 {
@@ -108,7 +108,7 @@ func (s *Status) examineRights() {
 	for _, p := range rights.Problems {
 		p.Notice = p.Notice || !rights.isEnforced()
 		p.Remedy = cmp.Or(p.Remedy, "`tandemctl rights status` shows all processes")
-		if p.Code == codeRightsNoMaster {
+		if p.Code == reasonRightsNoMaster {
 			p.kind = groupEffect
 		}
 		s.Problems = append(s.Problems, p)
