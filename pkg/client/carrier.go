@@ -47,9 +47,10 @@ func (c Carrier) Connection(addr string) (grpc.ClientConnInterface, error) {
 	return n.Watch(), nil
 }
 
-// PutAt sends the messages to the node at addr with Put, or with PutBatch if isBatch is set. It does not retry after a
-// failure. left reports whether the request may have left this process. If ctx carries a turn.Turn, PutAt notifies it
-// as soon as the node has appended the messages, so that the next put to the queue can start.
+// PutAt sends the messages to the node at addr with Put, or with PutBatch if isBatch is set. It retries only a batch
+// that was too large as a plain list, by packing it. left reports whether the request may have left this process. If
+// ctx carries a turn.Turn, PutAt notifies it as soon as the node has appended the messages, so that the next put to the
+// queue can start.
 func (c Carrier) PutAt(
 	ctx context.Context, addr string, messages []*Message, isBatch bool,
 ) (results []*Result, left bool, err error) {

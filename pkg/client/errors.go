@@ -7,8 +7,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// These are the errors that the client itself reports. Test for them with errors.Is. An error that a storage sends is
-// passed on with the storage's own class and reason (see package errdefs).
+// Test for these errors with errors.Is. ErrTransactionShared and ErrTooManyLiteTopics match errors that a storage
+// sends. Every error of a storage is passed on with its own class and reason (see package errdefs).
+//
+// Test for ErrOutcomeUnknown first. It can wrap the error of the last try, and then matches that error too.
 var (
 	// ErrClosed means that the Client or the Sender was closed.
 	ErrClosed = nodes.ErrClosed
@@ -20,7 +22,7 @@ var (
 	// ErrUnreachable means that the client could not connect to a node, or that the connection broke.
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "cannot reach the storage")
 	// ErrNoMaster means that none of the nodes that answered is a master that accepts writes. The message is not
-	// stored.
+	// stored, unless the error also matches ErrOutcomeUnknown.
 	ErrNoMaster = nodes.ErrNoMaster
 	// ErrTooLarge means that a message is larger than Options.MaxMessage allows.
 	ErrTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge,

@@ -170,6 +170,7 @@ type TailOptions struct {
 //
 // Tail returns only in these cases:
 //   - f returns an error, or ctx ends. Tail returns that error.
+//   - The client is closed.
 //   - A node refuses the request because it is invalid or not permitted, or a message is larger than
 //     Options.MaxMessage.
 //   - The offset is outside of the queue, and OnSkip does not apply. At the start, one node's answer decides that.

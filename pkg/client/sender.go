@@ -126,7 +126,8 @@ func (s *Sender) Close() { s.core.Close() }
 
 // Run sends the queued messages and calls their callbacks. It returns nil after Close, once every message has its
 // outcome. It returns an error if ctx ends, or after a failure that retries do not overcome. All remaining messages
-// then fail with that error, and so does every later Send. Run may be called only once.
+// then fail with that error, which ErrOutcomeUnknown wraps if an earlier try may have stored the message. Every later
+// Send fails too. Run may be called only once.
 func (s *Sender) Run(ctx context.Context) error { return s.core.Run(ctx, s.run) }
 
 func (s *Sender) run(ctx context.Context) error {

@@ -68,8 +68,9 @@ type Config struct {
 	Random Source
 }
 
-// DefaultConfig returns a configuration whose times are in milliseconds and suit a local network. It uses DLedger's
-// limits where DLedger has them.
+// DefaultConfig returns a configuration whose times are in milliseconds and suit a local network. Retry,
+// TransferTimeout and MaxTransferLag have DLedger's defaults. The limits of batches, of pushes in flight and of
+// uncommitted entries are larger than DLedger's.
 func DefaultConfig(id raft.NodeID, peers []raft.NodeID, random Source) Config {
 	return Config{
 		ID: id, Peers: peers, Random: random,

@@ -66,7 +66,7 @@
 //
 // Each rule below names the code that implements it, and says where DLedger differs. "Paper" refers to the Raft paper,
 // "In Search of an Understandable Consensus Algorithm". "Thesis" refers to Diego Ongaro's dissertation, "Consensus:
-// Bridging Theory and Practice".
+// Bridging Theory and Practice". The statements about DLedger describe its version 0.3.1.
 //
 //   - A node votes once in a term, and saves the vote before it sends it (paper 5.2; grant, Ready.Promises). DLedger
 //     does not sync the vote, and ignores errors when it saves it.

@@ -54,7 +54,7 @@ func (c *Core) onTakeLeadership() raft.Reason {
 
 // preferBetter begins a leadership transfer if a member with a higher priority than this node can take over. It chooses
 // the member with the highest priority. A transfer can fail, for example if the target's disk is full, and each attempt
-// blocks proposals. So the pause between attempts doubles each time.
+// blocks proposals. So the pause between attempts doubles each time, up to 64 times PriorityInterval.
 func (c *Core) preferBetter() {
 	var best *member
 	most := c.cfg.Priority[c.cfg.ID]

@@ -83,7 +83,7 @@ type Truncation struct {
 }
 
 // ReadState is the answer to a call of Read. Once this node has committed Index, its log contains every entry that was
-// acknowledged before the call.
+// acknowledged to a client before the call.
 type ReadState struct {
 	ID    uint64
 	Index raft.Index

@@ -129,8 +129,8 @@ func (n *Node) ended(ctx context.Context, c *call, err error) error {
 }
 
 // Read performs the first half of a linearizable read, on a leader or on a follower. It returns an index that is
-// committed on this node. The entries up to that index include every entry that any node had acknowledged before the
-// call. Read returns ErrReadLost if it has not finished within readTimeout, whatever the cause.
+// committed on this node. The entries up to that index include every entry that was acknowledged to a client before
+// the call. Read returns ErrReadLost if it has not finished within readTimeout, whatever the cause.
 func (n *Node) Read(ctx context.Context) (raft.Index, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrReadLost)
 	defer cancel()

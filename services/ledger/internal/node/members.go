@@ -20,7 +20,8 @@ var (
 				WithRemedy("see `tandemctl ledger member list`")
 	// ErrNotEmpty means that the node cannot be added to a group, because it has already been a member of one.
 	ErrNotEmpty = errdefs.New(errdefs.FailedPrecondition, "NOT_EMPTY", "the node has taken part in a group already").
-			WithRemedy("move the node's data folder aside, and start the node with an empty folder and without a bootstrap")
+			WithRemedy("move the node's data folder aside, " +
+			"and start the node with an empty folder and without a bootstrap")
 )
 
 // changeErrors maps the core's refusals of a membership change to the errors of the API.
@@ -42,7 +43,8 @@ var changeErrors = map[error]*errdefs.Error{
 		"a group can have at most 15 members, and their list must fit into one data file of the log"),
 	consensus.ErrNoMajority: errdefs.New(errdefs.FailedPrecondition, "NO_MAJORITY",
 		"after the change, no majority of the voters could store entries").
-		WithRemedy("first repair or remove the members that are down, full or behind; see `tandemctl ledger member list`"),
+		WithRemedy("first repair or remove the members that are down, full or behind; " +
+			"see `tandemctl ledger member list`"),
 }
 
 // CheckChange returns the error that ChangeMembers would return now. It returns consensus.ErrIsLeader if the change

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// checkpointInterval is how often the log saves a checkpoint.
+	// checkpointInterval is the shortest time between two periodic checkpoints of the log.
 	checkpointInterval = 3 * time.Second
 	// readTimeout limits how long a read waits for the leader's confirmation and for the entries that it must see.
 	readTimeout = 5 * time.Second

@@ -140,7 +140,8 @@ func (c *call) refuse(err error) {
 	}
 }
 
-// upkeep saves a checkpoint at every checkpointInterval. With Async, it also syncs the log at every FlushInterval.
+// upkeep saves checkpoints that are at least checkpointInterval apart. With Async, it also syncs the log at every
+// FlushInterval.
 func (n *Node) upkeep(ctx context.Context) {
 	interval := checkpointInterval
 	if n.o.Async {

@@ -110,7 +110,7 @@ type Master struct {
 	sessions map[*session]struct{}
 	// grants holds the grants whose tokens have not been used yet.
 	grants map[wire.Token]*grant
-	// offline holds the last status of each slave that has disconnected.
+	// offline holds the last status of the slaves that have disconnected, for at most maxOffline slaves.
 	offline map[acks.Key]SlaveStatus
 }
 

@@ -42,7 +42,7 @@ func (a *app) configDiffCommand() *cobra.Command {
 	}
 	kindsFlag(cmd, &f.tables)
 	cmd.Flags().Int32Var(&f.limit, "limit", 1000, "list at most this many `differences`; all are counted")
-	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "print only the number of differences")
+	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "print only the summary of each table")
 	return cmd
 }
 

@@ -179,7 +179,7 @@ func outsideOfLog(ctx context.Context, c *client.Client, offset int64, err error
 		return err
 	}
 	return errdefs.Newf(errdefs.OutOfRange, "OFFSET_OUTSIDE",
-		"offset %d cannot be read: the log starts at %d and ends before %d",
+		"offset %d cannot be read: the readable part of the log starts at %d and ends before %d",
 		offset, m.GetFirstOffset(), m.GetReadableOffset()).
 		With("address", node.Address())
 }

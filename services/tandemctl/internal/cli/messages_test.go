@@ -304,7 +304,8 @@ func TestGetOutsideOfTheLogNamesItsRange(t *testing.T) {
 	s.SetLog(10, make([]byte, 20))
 	for _, offset := range []string{"9", "30"} {
 		r := ctl(t, s.Addr(), "", "get", "--offset", offset)
-		if want := "offset " + offset + " cannot be read: the log starts at 10 and ends before 30"; r.code != exitFailed || !strings.Contains(r.err, want) {
+		want := "offset " + offset + " cannot be read: the readable part of the log starts at 10 and ends before 30"
+		if r.code != exitFailed || !strings.Contains(r.err, want) {
 			t.Errorf("%+v", r)
 		}
 	}

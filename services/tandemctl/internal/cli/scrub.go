@@ -24,7 +24,8 @@ func (a *app) scrubCommand() *cobra.Command {
 		Use:   "scrub NODE",
 		Short: "Look for damaged records and queue entries in a running node",
 		Long: "Read the commit log of a running node, and check every record, its checksums and its queue entry.\n" +
-			"The command reports damage as soon as it finds it, and then exits with 1. It changes nothing.\n\n" +
+			"The command reports each damage as soon as it finds it, and continues. The exit code is 1 if it has\n" +
+			"found any damage. It changes nothing.\n\n" +
 			"Data that the node has in memory is not read from its disk again. `storage check DIR` makes the same\n" +
 			"checks on a stopped node.",
 		Example: "  tandemctl scrub 10.0.0.2:10911\n" +

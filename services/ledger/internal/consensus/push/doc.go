@@ -17,7 +17,8 @@
 //
 // APPEND streams batches of entries. Limits bounds the entries, bytes and batches that are in flight. If a batch is not
 // answered in time, the Dispatcher returns to COMPARE. A successful answer to APPEND or COMMIT is valid for the rest of
-// the term, however late it arrives. Any other answer is ignored once the Dispatcher has moved on (see Dispatcher.Seq).
+// the term, however late it arrives. Any other answer changes neither State nor Match once the Dispatcher has begun a
+// new exchange (see Dispatcher.Seq).
 //
 // COMMIT carries only the commit index. While APPENDs are frequent, the next APPEND carries the index instead, and a
 // COMMIT is sent only if no APPEND follows within Limits.CommitDelay.

@@ -141,7 +141,8 @@ type Message struct {
 	// Removed tells the receiver of an answer that it is no longer a member: the sender has a committed membership
 	// record that is newer than the receiver's record and does not list the receiver.
 	Removed bool
-	// Learner is true if the sender is recovering (HardState.Voter is false). Its answers count for no quorum.
+	// Learner is true if the sender is recovering (HardState.Voter is false). Its answers count for no quorum. A
+	// ReadIndex never sets Learner.
 	Learner bool
 }
 

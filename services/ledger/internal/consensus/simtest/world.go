@@ -305,8 +305,9 @@ func (w *world) heal() {
 	}
 }
 
-// agreed reports whether the group has healed. All members must be able to vote, follow the same leader, have a settled
-// group id, and be close to the leader's commit index. The leader must have committed an entry of its own term.
+// agreed reports whether the group has healed. All members must be able to vote, follow the same leader, be close to
+// the leader's commit index, and have purged up to the floor. They must have a settled group id, unless an old version
+// still runs. The leader must have committed an entry of its own term.
 func (w *world) agreed() bool {
 	l := w.leader()
 	if !w.calm || l == nil || w.now < w.healedAt+healTime/8 {
