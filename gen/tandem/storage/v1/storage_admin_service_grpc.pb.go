@@ -62,7 +62,8 @@ type StorageAdminServiceClient interface {
 	// tandem.admin.v1.ClusterService.Promote works at any proxy, and can be tried first.
 	Promote(ctx context.Context, in *PromoteRequest, opts ...grpc.CallOption) (*PromoteResponse, error)
 	// Demote makes a master a slave, durably: puts are refused, links to slaves end, and those puts that still wait end as
-	// FLUSH_SLAVE_TIMEOUT. No node is master then until a node is promoted. On a slave it does nothing.
+	// FLUSH_SLAVE_TIMEOUT. With automatic failover, a slave takes over if one can. Without it, no node is master until a
+	// node is promoted. On a slave the call does nothing.
 	//
 	// It does not check that another node can take over. tandem.admin.v1.ClusterService.Demote works at any proxy, and
 	// can be tried first.
@@ -298,7 +299,8 @@ type StorageAdminServiceServer interface {
 	// tandem.admin.v1.ClusterService.Promote works at any proxy, and can be tried first.
 	Promote(context.Context, *PromoteRequest) (*PromoteResponse, error)
 	// Demote makes a master a slave, durably: puts are refused, links to slaves end, and those puts that still wait end as
-	// FLUSH_SLAVE_TIMEOUT. No node is master then until a node is promoted. On a slave it does nothing.
+	// FLUSH_SLAVE_TIMEOUT. With automatic failover, a slave takes over if one can. Without it, no node is master until a
+	// node is promoted. On a slave the call does nothing.
 	//
 	// It does not check that another node can take over. tandem.admin.v1.ClusterService.Demote works at any proxy, and
 	// can be tried first.
