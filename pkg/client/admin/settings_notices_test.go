@@ -21,7 +21,8 @@ func TestStatusNotesASlaveWithAnotherRetention(t *testing.T) {
 		s := &Status{}
 		s.examineRetention(&BrokerStatus{Master: "a", Storages: []StorageStatus{
 			storageWith("a", "fileReservedTime=72h", "a", "b", "down"), storageWith("b", retention, "a", "b", "down"),
-			storageWith("standby", "fileReservedTime=1h"), {Storage: diagnosis.Storage{Addr: "down"}},
+			storageWith("standby", "fileReservedTime=1h"),
+			{Storage: diagnosis.Storage{Addr: "down"}},
 		}})
 		if len(s.Problems) != notices || !s.Healthy() || notices > 0 && s.Problems[0].Address != "b" {
 			t.Errorf("%q: %+v", retention, s.Problems)
