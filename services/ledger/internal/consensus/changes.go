@@ -27,7 +27,8 @@ type Change struct {
 	// longer the newest, which catches duplicate and concurrent requests.
 	BasedOn raft.Index
 	ID      raft.NodeID
-	// Key is used by Add. It is the key that Enlisted has returned on the new node.
+	// Key is used by Add. It is the random number that sets the new node apart from earlier members with the same id.
+	// The new node draws it in Core.Enlisted.
 	Key raft.Key
 	// Address is used by Add and Update.
 	Address string
@@ -44,8 +45,8 @@ var (
 	ErrIsVoter      = errors.New("consensus: the member is a voter already")
 	ErrBehind       = errors.New("consensus: the member has not caught up")
 	ErrTooMany      = errors.New("consensus: the group would have too many members, or their list would be too large")
-	ErrNoMajority   = errors.New("consensus: after the change, no majority of the voters could store entries")
-	ErrIsLeader     = errors.New("consensus: the leader must hand over before it is removed")
+	ErrNoMajority   = errors.New("consensus: the change would leave too few working voters to form a majority")
+	ErrIsLeader     = errors.New("consensus: the leader cannot be removed until it has transferred leadership")
 )
 
 // CheckChange returns the error that ChangeMembers would return now.
@@ -72,7 +73,9 @@ func (c *Core) plan(ch Change) (raft.Entry, error) {
 	switch {
 	case c.role != Leader:
 		return raft.Entry{}, ErrNotLeader
-	case c.committed < c.termStart: // Another log may still hold an uncommitted change of an earlier leader.
+	case c.committed < c.termStart:
+		// Until this leader has committed an entry of its own term, an earlier leader's uncommitted change may
+		// survive in another node's log. Together, the two changes could create majorities that do not overlap.
 		return raft.Entry{}, ErrUnsettled
 	case !c.recordCommitted():
 		return raft.Entry{}, ErrUnsettled
@@ -93,7 +96,8 @@ func (c *Core) plan(ch Change) (raft.Entry, error) {
 	case len(members) > maxPeers || payload == nil:
 		return raft.Entry{}, ErrTooMany
 	case !c.couldCommit(r) && c.now-c.leadsSince < c.cfg.ElectionMin:
-		// The leader is new, and the first answers of its followers may still be on their way.
+		// Too few voters have answered, but the leader is so new that their first answers may still be on their way. So
+		// the caller gets a temporary error.
 		return raft.Entry{}, ErrUnsettled
 	case !c.couldCommit(r):
 		return raft.Entry{}, ErrNoMajority
@@ -158,8 +162,8 @@ func (c *Core) takesEntries(d *member) bool {
 	return c.answers(d) && !d.Full && c.now-d.goalAt <= c.cfg.ElectionMin
 }
 
-// answers reports whether a follower has answered this leader within ElectionMin. A follower that is recovering, or
-// whose committed entries conflict with the leader's log, does not count.
+// answers reports whether a follower has answered this leader within ElectionMin. A follower does not count if it may
+// have lost votes or entries (Learner), or if its committed entries conflict with the leader's log.
 func (c *Core) answers(d *member) bool {
 	return !d.Learner && !d.Conflicts && d.Round > 0 && d.LastAnswer > c.now-c.cfg.ElectionMin
 }
@@ -167,7 +171,8 @@ func (c *Core) answers(d *member) bool {
 // pace tracks how well a follower keeps up with the commit index. It measures the lag in time rather than in entries,
 // because a busy group commits thousands of entries at once.
 type pace struct {
-	// goal is the commit index as it was at the time goalAt. Both are renewed whenever the follower reaches the goal.
+	// goal is the index that the follower has to reach next. It is the leader's commit index as of the time goalAt.
+	// When the follower reaches it, both fields get the current values, so an old goalAt shows that the follower lags.
 	goal   raft.Index
 	goalAt raft.Ticks
 	// behindAt is the last time at which the follower did not answer, had a full disk, or had been short of its goal
@@ -190,9 +195,11 @@ func (c *Core) caughtUp(d *member) bool {
 	return c.takesEntries(d) && c.now-d.behindAt >= c.cfg.ElectionMax
 }
 
-// Enlisted returns the hard state with which this node can be added to a group. The state has a new key. The node has
-// promised nothing under that key, so it needs no rejoin. If the node was already enlisted for this group, it keeps its
-// key. ok is false if the node is not empty. The caller must save the state and then call Begin.
+// Enlisted prepares an empty node for being added to a group, and returns the hard state that the node needs for that.
+// The state has a new random key, which sets the node apart from earlier members with the same id. The node cannot have
+// forgotten a vote under a new key, so it need not regain its right to vote as a wiped node must. If the node was
+// already prepared for this group, it keeps its key. ok is false if the node is not empty. The caller must save the
+// state and then call Begin.
 func (c *Core) Enlisted(group raft.Identity, g raft.Generation) (h raft.HardState, ok bool) {
 	h = c.hard
 	switch {

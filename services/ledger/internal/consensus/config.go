@@ -23,8 +23,8 @@ type Config struct {
 	push.Limits
 
 	ID raft.NodeID
-	// Peers lists the group's initial members, including this node. A recovering node replaces the list with its
-	// leader's list.
+	// Peers lists the group's initial members, including this node. A node that has lost its disk may have been
+	// restarted with a wrong list, so it adopts its leader's list instead.
 	Peers []raft.NodeID
 	// Addresses maps each of Peers to its address. The addresses are copied into the first membership record.
 	Addresses map[raft.NodeID]string
@@ -60,7 +60,7 @@ type Config struct {
 	MaxEntryBytes int
 	// MaxPendingReads is the most reads that may wait on a leader.
 	MaxPendingReads int
-	// NoOpBytes is the size in the log of the no-op entry that opens a term.
+	// NoOpBytes is the size in the log of the no-op, the empty entry that a new leader appends first.
 	NoOpBytes int
 
 	// Random must be seeded differently at every start, because it also supplies the number that distinguishes one
@@ -69,7 +69,7 @@ type Config struct {
 }
 
 // DefaultConfig returns a configuration whose times are in milliseconds and suit a local network. Retry,
-// TransferTimeout and MaxTransferLag have DLedger's defaults. The limits of batches, of pushes in flight and of
+// TransferTimeout and MaxTransferLag have DLedger's defaults. The limits of batches, of unacknowledged Appends and of
 // uncommitted entries are larger than DLedger's.
 func DefaultConfig(id raft.NodeID, peers []raft.NodeID, random Source) Config {
 	return Config{

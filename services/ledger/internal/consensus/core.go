@@ -40,7 +40,8 @@ type Core struct {
 
 // output collects the work that the next Ready hands to the driver.
 type output struct {
-	// learned holds the initial members if they were learned from the leader and have yet to be saved.
+	// learned holds the group's initial members if this node has just learned them from the leader, because its
+	// configuration listed other members. It is nil once they are saved.
 	learned *raft.Record
 	// hardDirty is true if the hard state has changed since the last Ready.
 	hardDirty  bool
@@ -54,11 +55,12 @@ type output struct {
 	messages []raft.Message
 	promises []raft.Message
 	reads    []ReadState
-	// published is the commit index of the last completed Ready.
+	// published is the commit index that the driver was given in the last Ready that it has completed.
 	published raft.Index
 	// soft is the SoftState that was last reported to the driver.
 	soft SoftState
-	// hardCopy and softCopy are the values that a Ready points to. They save an allocation for each Ready.
+	// hardCopy and softCopy are the values that Ready.HardState and Ready.Soft point to. Keeping them here avoids an
+	// allocation for each Ready.
 	hardCopy raft.HardState
 	softCopy SoftState
 }
@@ -76,7 +78,7 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	}
 	c := &Core{cfg: cfg, store: store, now: now, incarnation: cfg.Random.Uint64()}
 	c.memberState = memberState{hard: s.HardState, log: log, committed: max(s.Committed, s.Base.Index)}
-	c.hard.Term = max(s.Term, log.End().Term) // The hard state may have been lost while the log survived.
+	c.hard.Term = max(s.Term, log.End().Term) // The saved term may be lost although the log survived.
 	c.matched, c.flush.durable = raft.NoIndex, s.Last
 	c.RaiseFloor(s.Floor)
 	c.out.written, c.out.published = s.Last, raft.NoIndex
@@ -248,7 +250,7 @@ func (c *Core) Propose(now raft.Ticks, batch []raft.Entry) (raft.Mark, raft.Reas
 
 // Ready returns the work that has accumulated for the driver. The core accepts no input until the driver has done that
 // work and called Advance. Call Ready after every batch of inputs, including ticks, because it also creates the
-// leader's pushes and retries.
+// leader's replication messages and their retries.
 func (c *Core) Ready() Ready {
 	c.clock(c.now)
 	c.tryRejoin()
@@ -324,8 +326,8 @@ func (c *Core) peer(id raft.NodeID) *member {
 	return nil
 }
 
-// send queues a message for the next Ready without waiting for a flush. Messages that depend on durable state must use
-// promise instead.
+// send queues a message for the next Ready without waiting for a flush. Messages that report durable state, such as
+// votes and acknowledgements, must use the method promise instead.
 func (c *Core) send(to raft.NodeID, m raft.Message) {
 	c.stamp(&m, to)
 	m.Term = c.hard.Term

@@ -12,7 +12,7 @@ type Counters struct {
 	Overlaps uint64
 	// Elections counts the elections that this node has started, without pre-votes.
 	Elections uint64
-	// Retries counts the pushes that were not answered in time.
+	// Retries counts the leader's replication messages that were not answered in time.
 	Retries uint64
 }
 

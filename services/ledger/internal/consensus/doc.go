@@ -12,6 +12,9 @@
 //	 │  └─────────────────────────────────────────┼────────────▶─────────────────┘                          │
 //	 └──── a leader of the term, a higher term ───┴─────────────────────────────── no quorum answers ◀──────┘
 //
+// The diagram shows the roles of a node. Each arrow is a change of the role, labelled with its cause. "Silence" is the
+// time without a message from a leader.
+//
 // A leader has one push.Dispatcher (DLedger's EntryDispatcher) for each follower. Package raft has the shared types.
 //
 // # Vocabulary
@@ -20,13 +23,13 @@
 //   - A push is a replication message from the leader: COMPARE, TRUNCATE, APPEND or COMMIT.
 //   - A promise is a message, such as a vote or an acknowledgement, that may be sent only after the state that it
 //     reports is durable.
-//   - A record is a membership record (raft.Record), which Raft calls a configuration.
+//   - A record is a membership record (raft.Record): the list of the group's members, which Raft calls a configuration.
 //   - The initial members are the members before the first record. The code calls them founders. They are not to be
 //     confused with the founder of a generation, which is a single node (see Generations).
 //   - A recovering node may have lost votes or entries, so it counts for no quorum. Its HardState.Voter is false, and
 //     its answers have Learner set. A non-voter is different: that is a role that a record assigns.
 //   - A blank node is a recovering node that has neither a term nor entries.
-//   - An incarnation is one start of a node's process.
+//   - An incarnation is one run of a node's process, from its start until it stops.
 //   - The base of a log is the entry just before its first entry. A purge removes old entries and advances the base.
 //
 // # The driver
@@ -82,16 +85,16 @@
 //     limits the commit index only to the end of the follower's log.
 //   - An acknowledgement is valid for its whole term, but a refusal only for the exchange that it answers
 //     (Dispatcher.Seq). DLedger does not number its exchanges.
-//   - A follower refuses a push that does not fit its log, and tells the leader where to continue (nack). DLedger parks
-//     such a push in writeRequestMap.
+//   - A follower refuses a push that does not fit its log, and tells the leader where to continue (nack). DLedger keeps
+//     such a push in its writeRequestMap until the missing entries arrive.
 //   - A pre-vote precedes an election, and a node grants no vote while its leader is alive (thesis 9.6; preCampaign,
 //     leaderAlive). DLedger has neither rule.
 //   - A leader that cannot reach a quorum steps down (thesis 6.2; tickLeader). DLedger does so after 6 seconds.
 //   - A read is confirmed by a round of heartbeats or by a lease (thesis 6.4; readindex.go). DLedger's get returns any
 //     entry, committed or not.
 //   - Leadership is transferred only to a member with a limited lag (thesis 3.10; transfer.go).
-//   - The push quota does not apply to a follower that a commit or a transfer needs (markNeeded). DLedger limits that
-//     follower too.
+//   - The push quota, which limits the rate to a follower that is far behind, is lifted if a commit or a leadership
+//     transfer is waiting for that follower (markNeeded). DLedger limits that follower too.
 //
 // A lease relies on the followers: for ElectionMin after a message from the leader, they neither start an election nor
 // grant a vote. Each answer to a heartbeat reports the length of that period. A node that starts also waits for
@@ -126,7 +129,7 @@
 //
 // Two groups can have the same name, for example after a second bootstrap. Their terms, indexes and node ids are
 // unrelated, so every message carries the raft.Identity of its sender's group. A blank node adopts the identity of the
-// first leader that reaches it. A node that is added to a group receives the identity when it is enlisted.
+// first leader that reaches it. A node that is added to a group receives the identity beforehand; see Core.Enlisted.
 //
 // A bootstrap of running nodes gives all of them the same group id, which is settled (final) from the start. Other
 // groups begin without an id: those that an older version or DLedger created, and those whose folders were bootstrapped
@@ -135,8 +138,9 @@
 // this term while not recovering. Every later leader is one of these members or has followed one, so no other id is
 // ever drawn or adopted. From then on, a node that has a term but not this id is not a member.
 //
-// A majority is not enough to settle the id, because a member that was down would then look like a node of another
-// group. Older versions report no id, so the id is not settled until the last member has been upgraded.
+// A majority is not enough to settle the id. A member that was down meanwhile would return without the id, and would be
+// refused like a node of another group. Older versions report no id, so the id is not settled until the last member has
+// been upgraded.
 //
 // # Changes of members
 //
@@ -153,10 +157,12 @@
 //   - A node runs for election only if its newest record lists its id and key as a voter. The leader is never removed.
 //   - A change requires that a majority of the new voters answers, has disk space and keeps up. Otherwise the change
 //     could be neither committed nor undone.
-//   - A non-voter gets only committed entries. Otherwise it could have the longest log and refuse a candidate that
-//     needs its vote after a promotion, while it cannot run for election itself.
+//   - A non-voter gets only committed entries. Otherwise it could have the longest log at the time of its promotion. It
+//     would then refuse its vote to every candidate, and could not run for election itself until it learned of the
+//     promotion.
 //
-// A node that is added draws a new raft.Key (see Enlisted). It has promised nothing under that key, so it needs no
+// A node that is added draws a new raft.Key, a random number that sets it apart from earlier members with the same id
+// (see Enlisted). It has given no vote and no acknowledgement under that key, so it has none to forget and needs no
 // rejoin. Late answers from an earlier member with the same id have another key, and are not counted.
 //
 // A wiped node takes its key from the record when its rejoin ends. That requires three things: the newest record is
@@ -170,13 +176,14 @@
 // founder (see HardState.Recovered). Messages from other generations are refused, so the old members cannot harm the
 // new generation. All other members start with empty folders, adopt the generation, and become voters by a rejoin.
 //
-// These members cannot vote before their rejoin. The founder therefore leads its term without an election, also after a
-// restart, and does not step down for lack of a quorum. This is safe because no other node knows a lower term of this
-// generation, and because the founder appends nothing but its no-op. So a restart cannot make it write two different
-// entries with the same index and term. Once a quorum has the no-op, the founder saves that it is an ordinary member.
-// Only then does it commit entries and accept proposals.
+// These members cannot vote before their rejoin, and a rejoin needs a leader. The founder therefore leads its term
+// without an election, also after a restart, and does not step down for lack of a quorum. This is safe because no other
+// node knows a lower term of this generation, and because the founder appends nothing but its no-op. So a restart
+// cannot make it write two different entries with the same index and term. Once a quorum has the no-op, the founder
+// saves that it is an ordinary member. Only then does it commit entries and accept proposals.
 //
-// During the founding, a rejoin does not require a majority of voters that are not recovering, because there is none. A
+// Until then, the generation is being founded. A rejoin normally needs answers from a majority of voters that are not
+// recovering. During the founding it does not, because all members except the founder begin as recovering nodes. A
 // member that has joined in this way does not run for election until it has seen the commit of the no-op, or a higher
 // term. Otherwise the group could continue without the founder's knowledge, and the founder could later found the same
 // generation again with nodes that have been removed and wiped. If the founder is lost for good during the founding,

@@ -34,7 +34,8 @@ func (c *Core) resetElection() {
 	c.deadline = c.now + c.cfg.ElectionMin + raft.Ticks(wait) + 1
 }
 
-// leaderAlive reports whether this node leads, or a leader's lease may still rely on it. If so, it refuses to vote.
+// leaderAlive reports whether this node leads, or may have heard from a leader within ElectionMin. It refuses to vote
+// during that time, because the leader's lease assumes that no other leader can be elected.
 func (c *Core) leaderAlive() bool {
 	return c.role == Leader || c.now < c.leaderSeen+c.cfg.ElectionMin
 }
@@ -54,9 +55,9 @@ func (c *Core) preCampaign() {
 	}
 }
 
-// campaign raises the term, votes for this node and asks the other members for their votes. The requests are sent as
-// promises, so this node's own vote is durable before any answer can arrive. force is set if the leader has asked for
-// the election.
+// campaign raises the term, votes for this node and asks the other members for their votes. The requests are sent only
+// after the hard state is saved, so this node's own vote is durable before any answer can arrive. force is set if the
+// leader has asked for the election.
 func (c *Core) campaign(force bool) {
 	c.hard.Term++
 	c.hard.Vote, c.out.hardDirty = c.cfg.ID, true
@@ -186,8 +187,8 @@ func (c *Core) tickLeader() {
 	}
 }
 
-// heartbeat begins a new round and sends a heartbeat to every follower. An answer proves that the follower still
-// accepted this leader after the round had begun.
+// heartbeat sends a heartbeat to every follower. These heartbeats form one round, and carry that round's number. An
+// answer with that number proves that the follower still accepted this leader after the round had begun.
 func (c *Core) heartbeat() {
 	c.round++
 	c.nextHeartbeat = c.now + c.cfg.Heartbeat

@@ -11,9 +11,10 @@ type member struct {
 	pace
 	// vote is the member's answer in this node's current election or pre-vote.
 	vote vote
-	// rejoin summarizes the member's answers to this node's Rejoin requests.
+	// rejoin summarizes what the member has answered while this node was trying to regain its right to vote.
 	rejoin rejoinAnswer
-	// hasID is true if the member has reported the group's id during this leadership, while it was not recovering.
+	// hasID is true if the member has reported the group's id to this leader, and had its right to vote at that time.
+	// The leader makes the id final once hasID is true for all members.
 	hasID bool
 }
 
@@ -47,7 +48,7 @@ func (c *Core) leaderView() *push.View {
 	return v
 }
 
-// dispatch queues the pushes that are due to each follower.
+// dispatch queues the replication messages that each follower should get now.
 func (c *Core) dispatch() {
 	v := c.leaderView()
 	v.Delayed = false
@@ -63,11 +64,11 @@ func (c *Core) dispatch() {
 	}
 }
 
-// Delays reports whether the last Ready has postponed a push. If so, the driver should call Ready again after
-// Config.CommitDelay.
+// Delays reports whether the last Ready has postponed a COMMIT or an APPEND to a follower. If so, the driver should
+// call Ready again after Config.CommitDelay.
 func (c *Core) Delays() bool { return c.role == Leader && c.view.Delayed }
 
-// onAnswer handles a follower's answer to a push or a heartbeat.
+// onAnswer handles a follower's answer to a replication message or to a heartbeat.
 func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 	d := c.peer(m.From)
 	switch {
@@ -80,8 +81,9 @@ func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 	case m.Round > c.round || m.Sent > c.now:
 		return raft.BadMessage
 	case m.Sent < c.leadsSince:
-		// The founder of a generation leads the same term again after a restart, and numbers its rounds from the
-		// beginning. Answers to the heartbeats of its earlier start must not count.
+		// This answers a heartbeat from before this leadership, although the term is the same. That happens if the
+		// group was just recovered from this node's log: the node then leads the same term again after a restart. It
+		// also numbers its heartbeats from 1 again, so the old answer must not be taken for a new one.
 		return raft.StaleAnswer
 	}
 	d.hasID = d.hasID || !m.Learner && m.Group.ID == c.hard.Group.ID

@@ -2,10 +2,12 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// This file handles pushes on a follower, like DLedger's EntryHandler. Unlike DLedger, it does not park a push that
-// arrives out of order. It refuses the push at once, and tells the leader where to continue.
+// This file handles the leader's replication messages (pushes) on a follower, like DLedger's EntryHandler. DLedger
+// keeps a push that arrives out of order until the earlier ones have come. This code refuses such a push at once, and
+// tells the leader where to continue.
 
-// onCompare answers a COMPARE with the nearest local entry that the leader may have too; see nearest.
+// onCompare handles a COMPARE, with which the leader searches for the last entry that both logs have. The answer names
+// the last local entry that the leader may have too; see nearest.
 func (c *Core) onCompare(m *raft.Message) raft.Reason {
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	if c.log.Has(at) {
@@ -19,13 +21,15 @@ func (c *Core) onCompare(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// contradicted reports whether the leader's entry at conflicts with an entry that this node has committed.
+// contradicted reports whether this node has committed an entry with the index at.Index and another term than at.Term.
+// at names an entry of the leader.
 func (c *Core) contradicted(at raft.Mark) bool {
 	return at.Index >= c.log.Base.Index && at.Index <= c.committed && !c.log.Has(at)
 }
 
-// nearest returns the last local entry whose index and term do not exceed the index and term of at. If that entry lies
-// before the commit index, it returns the last committed entry instead.
+// nearest returns the last local entry that the leader may have too, given that the leader has the entry at. That is
+// the last entry whose index and term exceed neither at.Index nor at.Term. If that entry lies before the commit index,
+// nearest returns the last committed entry instead, because every leader must have that one.
 func (c *Core) nearest(at raft.Mark) raft.Mark {
 	near := c.log.Floor(at)
 	if near.Index < c.committed {
@@ -35,16 +39,18 @@ func (c *Core) nearest(at raft.Mark) raft.Mark {
 	return near
 }
 
-// nack refuses a push and names the entry with which the leader should continue.
+// nack refuses the leader's message m for the reason r. The answer names the last local entry that the leader may have
+// too, so that the leader can continue from there.
 func (c *Core) nack(m *raft.Message, at raft.Mark, r raft.Reason) raft.Reason {
 	near := c.nearest(at)
 	c.answer(m, raft.Message{Refused: r, Index: near.Index, LogTerm: near.Term, End: c.log.Last, Commit: c.committed})
 	return r
 }
 
-// onTruncate handles a TRUNCATE, the only push that removes entries. The message may be late or duplicated, so the node
-// never removes committed entries, or entries that the current leader is known to have. The message must also carry
-// this incarnation's nonce, which shows that it is based on a comparison since the node's last start.
+// onTruncate handles a TRUNCATE, the only message that removes entries. The message may be late or duplicated, so the
+// node never removes committed entries, or entries that the current leader is known to have. The message must also
+// carry the random number that the node drew when it started (c.incarnation). That shows that the leader has compared
+// the logs since that start.
 func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	end := c.log.End()
@@ -54,7 +60,8 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 			return c.nack(m, end, raft.TruncateStale)
 		}
 		if c.contradicts != "" {
-			// This node may have the only copy of acknowledged entries, so it keeps its log.
+			// This node has committed entries that the leader lacks. It may have the only copy of them, so it keeps its
+			// log.
 			return c.nack(m, end, raft.CommittedConflict)
 		}
 		c.resetTo(at, m.Base)
@@ -81,7 +88,7 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 // has, and refuses the batch if one of them conflicts with a local entry.
 func (c *Core) onAppend(m *raft.Message) raft.Reason {
 	if c.out.bytes > c.cfg.MaxPendingBytes {
-		return raft.Overload // The leader gets no answer, and repeats the push after its timeout.
+		return raft.Overload // The leader gets no answer, and repeats the Append after its timeout.
 	}
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	if r := c.verify(at); r != raft.OK {
@@ -135,8 +142,8 @@ func (c *Core) accept(m *raft.Message, last, commit raft.Index) {
 	c.answer(m, raft.Message{Index: c.matched, End: c.log.Last, Commit: c.committed})
 }
 
-// verify returns OK if the log contains the leader's entry at, and otherwise the reason for refusing the push. An entry
-// that this node has purged was committed, so it is assumed to match.
+// verify checks that the local log contains at, an entry that the leader's message names. It returns OK, or the reason
+// for refusing the message. An entry that this node has purged was committed, so it is assumed to match.
 func (c *Core) verify(at raft.Mark) raft.Reason {
 	switch {
 	case at.Index > c.log.Last:

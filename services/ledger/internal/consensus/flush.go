@@ -18,8 +18,8 @@ type flushState struct {
 	waiting []heldPromise
 }
 
-// heldPromise is a message that must not be sent before the log is durable up to the index needs. That was the last
-// index when the message was created.
+// heldPromise is a message, such as an acknowledgement, that waits for a flush. It must not be sent before the log is
+// durable up to the index needs, which was the log's last index when the message was created.
 type heldPromise struct {
 	raft.Message
 	needs raft.Index
@@ -80,7 +80,7 @@ func (c *Core) promise(to raft.NodeID, m raft.Message) {
 	c.flush.waiting = append(c.flush.waiting, heldPromise{m, c.log.Last})
 }
 
-// release adds a message to the Promises of the next Ready.
+// release queues a message that no longer has to wait for a flush. The next Ready delivers it in Ready.Promises.
 func (c *Core) release(m *raft.Message) {
 	if n := len(c.out.promises); n > 0 && m.Type == raft.AppendAnswer && m.Refused == raft.OK {
 		p := &c.out.promises[n-1]

@@ -2,8 +2,8 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Refuses returns the reason why a node in state s refuses all messages from the sender of m, or OK. A blank node
-// belongs to no group yet, so it neither refuses nor is refused.
+// Refuses returns the reason why a node in state s refuses all messages from the sender of m, or OK. A blank node,
+// which has no entries, no term and no right to vote, belongs to no group yet, so it neither refuses nor is refused.
 func (s *SoftState) Refuses(m *raft.Message) raft.Reason {
 	switch {
 	case s.Blank || m.FromBlank():
@@ -20,8 +20,9 @@ func (s *SoftState) Refuses(m *raft.Message) raft.Reason {
 
 func (c *Core) blank() bool { return !c.hard.Voter && c.hard.Term == 0 && c.log.Last == raft.NoIndex }
 
-// meetGroup refuses a message from another group or generation. It also lets a blank node join the sender's group, and
-// learns from the message that the group's id is settled.
+// meetGroup refuses a message from another group with the same name, or from before or after a recovery of this group.
+// A node that belongs to no group yet may join the sender's group instead. If the message shows that this node's group
+// id has become final, meetGroup records that.
 func (c *Core) meetGroup(m *raft.Message) raft.Reason {
 	s := c.soft()
 	if r := s.Refuses(m); r != raft.OK {
@@ -36,9 +37,9 @@ func (c *Core) meetGroup(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// join handles a message to a blank node. If the sender is a leader, the node adopts its group and generation. Other
-// messages that could raise the node's term are refused, because the node would then belong to a group without having
-// that group's id.
+// join handles a message to a node that belongs to no group yet, because it has no entries, no term and no right to
+// vote. If the sender is a leader, the node joins the leader's group. Other messages that could raise the node's term
+// are refused, because the node would then belong to a group without having that group's id.
 func (c *Core) join(m *raft.Message) raft.Reason {
 	switch {
 	case m.FromLeader():
@@ -50,7 +51,8 @@ func (c *Core) join(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// followIdentity adopts the group id of the current leader, unless this node's id is already settled.
+// followIdentity adopts the group id of the current leader, unless the group id that this node has is already final
+// (Settled).
 func (c *Core) followIdentity(m *raft.Message) {
 	if m.Group.ID != 0 && m.Group.ID != c.hard.Group.ID && !c.hard.Group.Settled {
 		c.hard.Group, c.out.hardDirty = m.Group, true
@@ -93,8 +95,8 @@ func (c *Core) Bootstrapped(id uint64) (h raft.HardState, ok bool) {
 	return h, true
 }
 
-// Begin installs a hard state that Bootstrapped or Enlisted has returned. As after a start, the node grants no vote for
-// ElectionMin.
+// Begin makes an empty node a member of a group. h is the hard state that Bootstrapped or Enlisted has returned, and
+// the caller must have saved it. The node then grants no vote for ElectionMin, as after a start.
 func (c *Core) Begin(now raft.Ticks, h raft.HardState) {
 	c.clock(now)
 	c.hard, c.leaderSeen = h, c.now

@@ -12,8 +12,8 @@ type memberState struct {
 	log raft.Lineage
 	// committed is the commit index. It never decreases. On a follower it may be ahead of the flushed entries.
 	committed raft.Index
-	// matched is the index up to which pushes of the current term have proved that the log equals the leader's log. It
-	// is NoIndex at the beginning of each term.
+	// matched is the index up to which the current leader's replication messages have proved that the log equals the
+	// leader's log. It is NoIndex at the beginning of each term.
 	matched raft.Index
 	// termStart is, on a leader, the index of the no-op that opened its term.
 	termStart raft.Index
@@ -24,8 +24,9 @@ type memberState struct {
 	// full is true if the disk has no room for entries.
 	full bool
 
-	// founding is true while the saved hard state makes this node the founder of a generation. After the founding ends,
-	// it stays true until the driver has saved that change.
+	// founding is true while this node leads without an election, because an operator has recovered the group from its
+	// log. That phase ends when a quorum has copied the log. Unlike hard.Founding, founding stays true until the end
+	// has been saved.
 	founding bool
 	// leadsSince is, on a leader, the time at which its leadership began.
 	leadsSince raft.Ticks
@@ -45,7 +46,7 @@ type memberState struct {
 	// Each attempt doubles the pause before the next one.
 	spurned int
 	// leaseForfeit is true once TakeLeadership has been sent in this term. That message may arrive at any later time,
-	// so the leader can no longer rely on a lease.
+	// and its receiver can then be elected at once. So the leader can no longer rely on a lease for reads.
 	leaseForfeit bool
 }
 
@@ -115,7 +116,8 @@ func (c *Core) lead() {
 	c.leadsSince = c.now
 	c.commitGoal = commitGoal{c.log.Last, c.now}
 	c.drawIdentity()
-	// A leader tracks conflicts for each follower, in Dispatcher.Conflicts, so contradicts is cleared.
+	// contradicts names a leader whose log conflicts with this node's log, so it applies only to a follower. A leader
+	// tracks such conflicts in the Dispatcher.Conflicts of each follower.
 	c.role, c.leader, c.contradicts = Leader, c.cfg.ID, ""
 	c.transferee, c.leaseForfeit, c.spurned = "", false, 0
 	c.round, c.nextHeartbeat, c.nextPriority = 0, c.now, c.now+c.cfg.PriorityInterval
@@ -157,7 +159,7 @@ func (c *Core) truncateAfter(last raft.Index) {
 }
 
 // resetTo empties the log, which then continues after base. The leader has committed and purged the entries up to base.
-// record is the membership record that applies at base, or nil for the initial members.
+// record lists the members as of base, and is nil if the members had not changed by then.
 func (c *Core) resetTo(base raft.Mark, record *raft.Record) {
 	c.out.truncation = &Truncation{
 		Last: base.Index, Term: base.Term, Reset: true, Removed: max(0, c.out.written-c.log.Base.Index), Record: record,

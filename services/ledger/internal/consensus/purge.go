@@ -2,13 +2,15 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Purgeable says how far a node's log may be purged. Committed entries stay committed, so Limit remains valid. The
-// driver may therefore purge concurrently with the core, and call Purge afterwards.
+// Purgeable says how far a node's log may be purged. An entry that may be purged now may also be purged later, because
+// committed entries stay committed. The driver may therefore purge concurrently with the core, and call Purge
+// afterwards.
 type Purgeable struct {
 	// Limit is the last entry that may be removed. It is the commit index, or NoIndex if Contradicted is set.
 	Limit raft.Index
-	// Copied is the last entry that all followers with recent progress have copied, but at most Limit. A purge beyond
-	// it is safe, but forces such a follower to empty its log and start again.
+	// Copied is the last entry that every active follower has copied, but at most Limit. A follower is active if it has
+	// made progress within Config.ElectionMax. A purge beyond it is safe, but forces such a follower to empty its log
+	// and start again.
 	Copied raft.Index
 	// Floor is the purge floor: an operator has ordered that the entries before this index be purged.
 	Floor raft.Index
@@ -40,12 +42,14 @@ func (c *Core) Purgeable() Purgeable {
 // follower whose disk is too full for new entries.
 func (c *Core) RaiseFloor(i raft.Index) { c.floor = max(c.floor, min(i, c.Committed()+1)) }
 
-// sharedFloor limits a purge floor to the entries that the member is known to share with this leader. An order to purge
-// refers to the entries of the node that received it, and must not remove different entries with the same indexes.
+// sharedFloor limits an order to purge, which passes between this leader and the member d, to the entries that both are
+// known to have. floor is the first index to keep. Beyond the common entries, the two logs may have different entries
+// at the same index, and the order was not meant for those of the other log.
 func (d *member) sharedFloor(floor raft.Index) raft.Index { return min(floor, d.Match+1) }
 
-// Purge tells the core that the driver has removed all entries up to i, which must be committed. It returns the new
-// base of the log. The driver must save the term of entry i with the purge, for the Base of the next Start.
+// Purge tells the core that the driver has removed all entries up to i, which must be committed. It returns the log's
+// new base, which is the entry just before its first entry. The driver must save the term of entry i with the purge,
+// for the Base of the next Start.
 func (c *Core) Purge(now raft.Ticks, i raft.Index) (base raft.Mark, why raft.Reason) {
 	c.clock(now)
 	if i > c.Committed() {

@@ -2,11 +2,11 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// This file counts quorums, like DLedger's QuorumAckChecker. Unlike DLedger, it completes no futures: callers wait for
-// the commit index instead.
+// This file counts quorums, like DLedger's QuorumAckChecker. DLedger also notifies the caller of each committed append
+// there. Here, callers wait for the commit index instead.
 
-// voters returns the number of voters in the newest membership record. It always includes this node, because only a
-// voter ever counts a quorum.
+// voters returns the number of voters in the newest membership record. The count always includes this node, because
+// only a voter ever counts a quorum.
 func (c *Core) voters() int {
 	n := 1
 	for _, d := range c.peers {
@@ -21,7 +21,7 @@ func (c *Core) voters() int {
 func (c *Core) quorum() int { return c.voters()/2 + 1 }
 
 // quorumOf returns the highest value that a majority of the voters has reached or exceeded. self is this node's value,
-// and the function of returns a peer's value. The values may be indexes, heartbeat rounds or times.
+// and of(d) returns the value of the peer d. The values may be indexes, heartbeat rounds or times.
 func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
 	var have [maxPeers]int64
 	n := 0
@@ -45,7 +45,8 @@ func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
 // advanceCommit advances the commit index to the last entry that is durable on a quorum.
 //
 // That entry must belong to the leader's own term, because an entry of an earlier term can still be replaced even if a
-// quorum has it (section 5.4.2 of the Raft paper). The no-op of becomeLeader ensures that the term has an entry.
+// quorum has it (section 5.4.2 of the Raft paper). A new leader appends an empty entry (the no-op), so that its term
+// always has an entry to commit.
 //
 // The quorum must include the leader, so that a crash cannot take from the leader an entry that it has reported as
 // committed.
@@ -55,8 +56,9 @@ func (c *Core) advanceCommit() {
 		return
 	}
 	c.endFounding()
-	// The founder of a generation commits only after it has saved the end of its founding, because the other members
-	// take the commit as proof of that.
+	// After an operator has recovered the group from this node's log, this node leads without an election (c.founding),
+	// and would do so again after a restart. The other members take its first commit as proof that this phase is over,
+	// and may then hold elections. So it commits only after the end of the phase is saved.
 	if !c.founding {
 		c.committed = max(c.committed, i)
 	}

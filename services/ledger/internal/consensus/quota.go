@@ -2,16 +2,16 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// commitGoal records the leader's last index at some moment. It is renewed when that index is committed, so an old goal
-// shows that commits have stalled.
+// commitGoal lets a leader notice that commits have stalled. index was the leader's last index at the time at. Once
+// that index is committed, both fields get the current values, so an old time shows that the commit is overdue.
 type commitGoal struct {
 	index raft.Index
 	at    raft.Ticks
 }
 
-// markNeeded exempts followers from the push quota if the leader may be waiting for them. The target of a leadership
-// transfer is always exempt. All voters are exempt while fewer than a quorum are up to date, or while commits have
-// stalled.
+// markNeeded lifts the limit on the replication rate (the push quota) for the followers that the leader may be waiting
+// for. The target of a leadership transfer is always exempt. All voters are exempt while fewer than a quorum are up to
+// date, or while commits have stalled.
 func (c *Core) markNeeded() {
 	if c.committed >= c.commitGoal.index {
 		c.commitGoal = commitGoal{c.log.Last, c.now}
@@ -28,7 +28,8 @@ func (c *Core) markNeeded() {
 	}
 }
 
-// HoldsBack reports whether the last Ready withheld entries from the follower id because of the push quota.
+// HoldsBack reports whether the last Ready withheld entries from the follower id because of the limit on its
+// replication rate (the push quota).
 func (c *Core) HoldsBack(id raft.NodeID) bool {
 	d := c.peer(id)
 	return c.role == Leader && d != nil && d.HeldBack

@@ -5,7 +5,8 @@ import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 // reads holds the linearizable reads that are waiting on a leader. DLedger has no such reads: its get returns whatever
 // the leader has, committed or not.
 type reads struct {
-	// round is the number of the latest heartbeat round in this leadership.
+	// round counts how often this leader has sent heartbeats to all followers. Each heartbeat carries the count, and
+	// its answer repeats it.
 	round   uint64
 	waiting []read
 }
@@ -19,7 +20,8 @@ type read struct {
 	nonce uint64
 	// index is the commit index that the reader must wait for.
 	index raft.Index
-	// round is the heartbeat round that confirms the read. It is 0 until such a round has begun.
+	// round is the number of the first heartbeats that were sent for this read. The read is confirmed when a quorum has
+	// answered these heartbeats or later ones. It is 0 until they are sent.
 	round uint64
 }
 
@@ -63,7 +65,8 @@ func (c *Core) onReadIndex(m *raft.Message) raft.Reason {
 }
 
 // onReadIndexAnswer handles the leader's answer to a read. An answer from any term is valid, because the leader
-// confirmed its index after the request was sent. The nonce proves that this incarnation sent the request.
+// confirmed its index after the request was sent. The nonce proves that the node has sent the request since its last
+// start.
 func (c *Core) onReadIndexAnswer(m *raft.Message) raft.Reason {
 	if m.Term > c.hard.Term {
 		c.becomeFollower(m.Term, "")
@@ -80,9 +83,10 @@ func (c *Core) onReadIndexAnswer(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// serveReads answers the reads that a lease or a completed heartbeat round confirms, and begins a round for the others.
-// No read is answered before the leader has committed an entry of its own term. Only then does its commit index cover
-// all entries that earlier leaders have acknowledged.
+// serveReads answers the waiting reads for which this node is sure that it still leads: either its lease holds, or a
+// quorum has answered heartbeats that were sent after the read arrived. It sends heartbeats for the other reads. No
+// read is answered before the leader has committed an entry of its own term. Only then does its commit index cover all
+// entries that earlier leaders have acknowledged.
 func (c *Core) serveReads() {
 	if len(c.waiting) == 0 || c.committed < c.termStart {
 		return
@@ -102,7 +106,7 @@ func (c *Core) serveReads() {
 	}
 }
 
-// confirm answers the reads whose heartbeat round a quorum has acknowledged.
+// confirm answers each waiting read for which a quorum has answered a heartbeat that was sent after the read arrived.
 func (c *Core) confirm() {
 	done := uint64(c.quorumOf(int64(c.round), (*member).roundAt))
 	n := 0
@@ -113,8 +117,8 @@ func (c *Core) confirm() {
 	c.waiting = c.waiting[:copy(c.waiting, c.waiting[n:])]
 }
 
-// joinRound assigns the heartbeat round that is beginning, and the current commit index, to the reads that have no
-// round yet.
+// joinRound is called when the leader sends heartbeats. The reads that are not waiting for earlier heartbeats will be
+// confirmed by the answers to these ones, and get the current commit index as their result.
 func (c *Core) joinRound() {
 	if c.committed < c.termStart {
 		return
@@ -126,7 +130,8 @@ func (c *Core) joinRound() {
 
 // leaseHolds reports whether it is certain that no other leader exists yet. That is the case if a quorum has answered a
 // heartbeat that was sent less than ElectionMin - LeaseMargin ago, because those members refuse to vote for
-// ElectionMin. A leader that has sent TakeLeadership has no lease.
+// ElectionMin. A leader that has sent TakeLeadership has no lease, because that message lets its receiver be elected at
+// once.
 func (c *Core) leaseHolds() bool {
 	since := raft.Ticks(c.quorumOf(int64(c.now), (*member).leaseAt))
 	return !c.leaseForfeit && c.now < since+c.cfg.ElectionMin-c.cfg.LeaseMargin

@@ -9,13 +9,15 @@ import (
 // records tracks the members of the group. The newest membership record applies as soon as it is appended, whether it
 // is committed or not.
 type records struct {
-	// held lists the membership record that applies at the base of the log, and then the records in the log, oldest
-	// first. It is never empty. Its first element may be founders.
+	// held lists the membership records, oldest first: the record that was in effect just before the log's first entry,
+	// and then the records in the log. It is never empty: until a record has been purged, its first element is the list
+	// of initial members (founders).
 	held []*raft.Record
-	// founders lists the initial members, which apply until the first record. foundersSum is its Sum.
+	// founders lists the members that the group began with. They apply until the first membership change. foundersSum
+	// is the hash of their ids.
 	founders    *raft.Record
 	foundersSum uint64
-	// removed is true if a member has reported a newer, committed record that does not list this node.
+	// removed is true if another member has reported a newer, committed list of members that does not list this node.
 	removed bool
 }
 
@@ -30,8 +32,8 @@ func (c *Core) setFounders(r *raft.Record) {
 	}
 }
 
-// learnFounders makes a recovering node adopt the initial members that its leader has sent, in place of the configured
-// ones.
+// learnFounders replaces the configured initial members with the list r that the leader has sent. Only a node without
+// the right to vote does so, because it may have been wiped and restarted with a wrong configuration.
 func (c *Core) learnFounders(r *raft.Record) {
 	if r == nil || c.hard.Voter || c.record().At.Index != 0 || r.Sum() == c.foundersSum {
 		return
@@ -44,7 +46,8 @@ func (c *Core) learnFounders(r *raft.Record) {
 }
 
 // peersSum returns the hash of the initial members for Message.PeersSum. It returns 0 if the log has a membership
-// record, or if this node cannot vouch for the initial members because it is recovering or was added later.
+// record, because the initial members then no longer apply. It also returns 0 if this node may have a wrong list of
+// them, because it has lost its right to vote or was added later.
 func (c *Core) peersSum() uint64 {
 	if !c.hard.Voter || c.hard.Key != 0 || c.record().At.Index != 0 {
 		return 0
@@ -63,7 +66,8 @@ func (c *Core) loadRecords(found []*raft.Record) {
 	c.applyRecord()
 }
 
-// counts reports whether r is a membership record of the current generation. r may be nil.
+// counts reports whether the membership record r is valid for this group. It is not if it was written before an
+// operator last recovered the group from one node, which began a new generation. r may be nil.
 func (c *Core) counts(r *raft.Record) bool { return r != nil && r.Generation == c.hard.Generation.ID }
 
 // record returns the newest membership record.
@@ -73,8 +77,8 @@ func (c *Core) record() *raft.Record { return c.held[len(c.held)-1] }
 // this node knows.
 func (c *Core) recordCommitted() bool { return c.record().At.Index <= max(c.committed, 0) }
 
-// baseRecord returns the membership record that applies at the base of the log, or nil if the initial members apply
-// there.
+// baseRecord returns the membership record that was in effect just before the log's first entry. It returns nil if the
+// members had not changed by then.
 func (c *Core) baseRecord() *raft.Record {
 	var found *raft.Record
 	for _, r := range c.held {
@@ -99,7 +103,8 @@ func (c *Core) truncateRecords(last raft.Index) {
 	c.applyRecord()
 }
 
-// purgeRecords drops the membership records that a newer record at or before the base of the log has replaced.
+// purgeRecords forgets the membership records whose entries were purged from the log. It keeps the newest of them,
+// which says who the members are where the log now begins.
 func (c *Core) purgeRecords() {
 	for len(c.held) > 1 && c.held[1].At.Index <= c.log.Base.Index {
 		c.held = c.held[1:]
@@ -107,7 +112,7 @@ func (c *Core) purgeRecords() {
 }
 
 // applyRecord rebuilds the list of peers from the newest membership record. A peer keeps its replication progress
-// unless its key has changed.
+// unless its raft.Key has changed, which means that another node has taken over its id.
 func (c *Core) applyRecord() {
 	var peers []*member
 	for _, m := range c.record().Members {
@@ -127,7 +132,8 @@ func (c *Core) applyRecord() {
 }
 
 // stands reports whether this node may run for election. The newest membership record must list its id and key as a
-// voter, and the node must be neither recovering nor waiting for the founding of a generation to end.
+// voter, and the node must have its right to vote. After a recovery of the group, it must also wait until the surviving
+// node has stopped leading without an election (hard.Founding).
 func (c *Core) stands() bool {
 	m, ok := c.record().Member(c.cfg.ID)
 	return ok && m.Voter && m.Key == c.hard.Key && c.hard.Voter && !c.hard.Founding
@@ -144,12 +150,13 @@ func (c *Core) admitMember(m *raft.Message) raft.Reason {
 	case m.From == c.cfg.ID || m.From == "":
 		return raft.UnknownPeer
 	case m.Type == raft.ReadIndexAnswer && m.RecordIndex > 0:
-		// The local record may not list this leader yet. The nonce proves that the answer is meant for this node.
+		// This node may have missed the change that added the leader, so the sender need not be a known member. The
+		// nonce proves that the answer is meant for this node.
 		return raft.OK
 	case m.Type.IsAnswer() && (d == nil || m.FromKey != d.Key):
 		return raft.UnknownPeer
 	case m.Peers != nil && !c.hard.Voter:
-		return raft.OK // The configuration of a recovering node may be wrong, and lack this leader.
+		return raft.OK // A wiped node may have been restarted with a peer list that lacks this leader.
 	case d == nil && m.RecordIndex == 0 && c.record().At.Index == 0:
 		return raft.UnknownPeer
 	}

@@ -15,7 +15,8 @@ type rejoin struct {
 	leaderTerm raft.Term
 	// target is that leader's last index in its first answer. The node must copy the log up to this index.
 	target raft.Index
-	// founds is true if that leader was founding a new generation when it answered.
+	// founds is true if that leader was leading without an election when it answered, because an operator had just
+	// recovered the group from its log.
 	founds bool
 }
 
@@ -23,11 +24,13 @@ type rejoin struct {
 type rejoinAnswer struct {
 	// given is true if the member has answered at all.
 	given bool
-	// intact is true if the member has answered at least once while it was not recovering itself.
+	// intact is true if the member had its own right to vote in at least one answer, so it had lost no votes or
+	// entries.
 	intact bool
 	// term is the highest term that the member has reported.
 	term raft.Term
-	// peersSum is the last nonzero Message.PeersSum that the member has reported.
+	// peersSum is the hash of the group's initial members, as this member has last reported it. It is 0 if the member
+	// has reported none.
 	peersSum uint64
 }
 
@@ -82,7 +85,8 @@ func (c *Core) onRejoinAnswer(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-// otherPeers returns a voter that has reported different initial members than this recovering node has, or "".
+// otherPeers returns a voter that disagrees with this node about the members that the group began with, or "" if there
+// is none. It applies only while this node is trying to regain its vote.
 func (c *Core) otherPeers() raft.NodeID {
 	if c.hard.Voter || c.record().At.Index != 0 {
 		return ""
@@ -95,10 +99,10 @@ func (c *Core) otherPeers() raft.NodeID {
 	return ""
 }
 
-// tryRejoin makes a recovering node a voter again if its rejoin is complete. All members must have reported their
-// terms, and none of these may exceed the leader's term. The node must also have flushed all entries that the leader
-// had when it first answered. The node then records a vote for that leader, and takes its key from the membership
-// record.
+// tryRejoin gives the right to vote back to a node that may have lost votes or entries, once that is safe. All members
+// must have reported their terms, and none of these may exceed the leader's term. The node must also have flushed all
+// entries that the leader had when it first answered. The node then records a vote for that leader, and adopts the
+// raft.Key that the list of members has for it.
 func (c *Core) tryRejoin() {
 	if c.hard.Voter || c.leader == "" || c.leaderTerm != c.hard.Term || c.matched < c.target {
 		return

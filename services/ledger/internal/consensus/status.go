@@ -16,8 +16,8 @@ type Status struct {
 	// UnderLease is true if this node is a leader that may answer reads without asking a quorum.
 	UnderLease   bool
 	WaitingReads int
-	// OtherPeers names a voter that reports different initial members, which keeps this recovering node from regaining
-	// its vote. It is normally empty.
+	// OtherPeers names a voter that disagrees with this node about the members that the group began with. It is set
+	// only while this node is trying to regain its vote after a loss of data, which the disagreement prevents.
 	OtherPeers raft.NodeID
 	// Peers describes the followers. It is empty unless this node is the leader.
 	Peers    []PeerStatus
@@ -35,7 +35,7 @@ type PeerStatus struct {
 	Commit          raft.Index
 	InflightEntries raft.Index
 	InflightBytes   int64
-	// Silent is the time since the follower last answered while it was not recovering.
+	// Silent is the time since the follower's last answer. Answers that it gave while Learner was set do not count.
 	Silent raft.Ticks
 	// Learner is true while the follower is recovering, for example after it has lost its disk.
 	Learner bool
@@ -45,7 +45,7 @@ type PeerStatus struct {
 	// Resets counts how often the follower has emptied its log to continue at this leader's first entry.
 	Resets   int
 	NonVoter bool
-	// Answers is true if the follower has answered recently, is not recovering, and has no Conflicts.
+	// Answers is true if the follower has answered within Config.ElectionMin, and neither Learner nor Conflicts is set.
 	Answers bool
 	// CaughtUp is true if the follower has kept up for long enough to be promoted to a voter.
 	CaughtUp bool

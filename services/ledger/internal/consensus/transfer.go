@@ -27,8 +27,9 @@ func (c *Core) Transfer(now raft.Ticks, to raft.NodeID) raft.Reason {
 
 func (c *Core) canTakeOver(d *member) bool {
 	if c.founding {
-		// A founder leads the same term again after a restart, and would have forgotten that the transfer ended its
-		// lease.
+		// The group was just recovered from this node's log, so this node would lead the same term again after a
+		// restart. It would then have forgotten the transfer, and would trust its lease although the target may have
+		// been elected.
 		return false
 	}
 	return !d.NonVoter && !d.Learner && d.State == push.Appending &&

@@ -15,10 +15,11 @@ type Start struct {
 	Committed raft.Index
 	// Floor is the purge floor: an operator has ordered that the entries before this index be purged.
 	Floor raft.Index
-	// Records lists the membership records, oldest first. It begins with the record that applies at Base, unless the
-	// initial members apply there, and continues with the records in the log.
+	// Records lists the membership records, oldest first: the last record that was purged from the log, if there is
+	// one, and then the records in the log.
 	Records []*raft.Record
-	// Learned is the last Ready.Learned that was saved. If it is not nil, it replaces Config.Peers.
+	// Learned lists the group's initial members if this node has learned them from a leader, and has saved them (see
+	// Ready.Learned). If it is not nil, it replaces Config.Peers.
 	Learned *raft.Record
 }
 
@@ -45,7 +46,7 @@ type SoftState struct {
 	Leader raft.NodeID
 	// Transferee is the target of the leadership transfer that is in progress. It is empty if there is none.
 	Transferee raft.NodeID
-	// Voter is false while this node is recovering; see raft.HardState.
+	// Voter is false while this node may not vote because it may have lost votes or entries; see raft.HardState.
 	Voter bool
 	// Contradicts names a leader whose log conflicts with entries that this node has committed. It is normally empty.
 	Contradicts raft.NodeID
@@ -58,13 +59,14 @@ type SoftState struct {
 
 	Group      raft.Identity
 	Generation raft.Generation
-	// PeersSum is the hash of the initial members that this node puts into its messages; see raft.Message.
+	// PeersSum is a hash of the members that the group began with. This node puts it into its messages, so that nodes
+	// that were configured with different members refuse each other; see raft.Message.
 	PeersSum uint64
 	// Blank is true if the node has no entries, no term and no right to vote. It then joins the group of the first
 	// leader that reaches it.
 	Blank bool
-	// Founding is true while this node waits for the founding of a new generation to end. The generation accepts no
-	// requests until its founder knows that a quorum has the founder's log.
+	// Founding is true while the group restarts from the log of one surviving node, after an operator has recovered it.
+	// The group accepts no requests until the survivor knows that a quorum has copied its log.
 	Founding bool
 }
 
@@ -77,8 +79,8 @@ type Truncation struct {
 	Reset bool
 	// Removed is the number of written entries that the truncation removes.
 	Removed raft.Index
-	// Record is used with Reset. It is the membership record that applies at Last, or nil if the initial members apply
-	// there.
+	// Record is used with Reset. It lists the members as of the entry Last, which the emptied log could no longer tell.
+	// It is nil if the members had not changed by then.
 	Record *raft.Record
 }
 
@@ -115,8 +117,8 @@ type Ready struct {
 	Flush bool
 	// Messages may be sent once Entries are written. They need not wait for the flush.
 	Messages []raft.Message
-	// Promises may be sent once HardState and Truncation are synced. The entries that they acknowledge have already
-	// been flushed.
+	// Promises holds the messages that report durable state, such as votes and acknowledgements. They may be sent once
+	// HardState and Truncation are synced. The entries that they acknowledge have already been flushed.
 	Promises []raft.Message
 	// Committed is the commit index to publish. It never exceeds the last flushed entry.
 	Committed raft.Index

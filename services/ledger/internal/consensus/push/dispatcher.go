@@ -35,8 +35,8 @@ type Dispatcher struct {
 	// committed entries, and counts for no quorum.
 	NonVoter bool
 	State    State
-	// Seq numbers the current exchange with the follower. It grows whenever a state is entered, even the same state
-	// again. Each push carries Seq and its answer repeats it, so that late answers can be recognized.
+	// Seq grows whenever the Dispatcher enters a state, even the same state again. Each push carries Seq and its answer
+	// repeats it, so that late answers to the pushes of an earlier state can be recognized.
 	Seq uint64
 
 	// probe is the entry that the current request names. In Comparing, the leader asks whether the follower has this
@@ -64,8 +64,9 @@ type Dispatcher struct {
 	// Unlike in plain Raft, Match can decrease: if the follower has lost entries, for example with its disk, the next
 	// comparison lowers Match to the last common entry.
 	Match raft.Index
-	// Acked is the highest index that the follower has acknowledged while it was not recovering (see Learner). The
-	// commit index is computed from Acked, not from Match.
+	// Acked is the highest index that the follower has acknowledged while it had its right to vote. It lacks that right
+	// while it is recovering from a loss of data (see Learner). The commit index is computed from Acked, not from
+	// Match.
 	//
 	// Invariant: Acked never decreases during a leadership. It normally equals Match. It can be below Match if the
 	// follower has acknowledged entries while it was recovering, and above Match if it has lost entries.
@@ -97,8 +98,8 @@ type Dispatcher struct {
 	// Append. The leader clears it when a read on the follower is waiting for the commit index.
 	Busy bool
 
-	// LastAnswer is when the follower last answered while it was not recovering. Before the first answer, it is the
-	// time of Begin. The leader uses it to check that a quorum is still reachable.
+	// LastAnswer is when the follower last answered, not counting the answers that had Learner set. Before the first
+	// answer, it is the time of Begin. The leader uses it to check that a quorum is still reachable.
 	LastAnswer raft.Ticks
 	// answeredAt is when the last answer to a push arrived.
 	answeredAt raft.Ticks
@@ -107,7 +108,8 @@ type Dispatcher struct {
 	Learner bool
 	// Full is true if the follower's latest answer to a heartbeat said that its disk has no room for entries.
 	Full bool
-	// Round is the highest heartbeat round that the follower has answered. It is 0 before the first answer.
+	// Round is the number of the latest heartbeat that the follower has answered (see raft.Message.Round). It is 0
+	// before the first answer.
 	Round uint64
 	// Lease is the time from which this follower supports the leader's lease: it votes for no other node until Lease +
 	// View.Silence. It is the send time of the latest heartbeat that the follower has answered. If the follower has
@@ -118,8 +120,9 @@ type Dispatcher struct {
 	// Conflicts is true if the follower has committed entries that this leader does not have.
 	Conflicts bool
 
-	// ProgressAt is the last time at which Match changed, the follower had all entries, or it was only waiting for its
-	// quota. Purges try to keep the entries that a follower with recent progress still needs.
+	// ProgressAt is the last time at which the follower made progress. That means that Match changed, that the follower
+	// had all entries, or that only its rate limit held it back. Purges try to keep the entries that a follower with
+	// recent progress still needs.
 	ProgressAt raft.Ticks
 	// progress is the value of Match when Due last ran. Due uses it to notice that Match has changed.
 	progress raft.Index
@@ -148,7 +151,8 @@ func (d *Dispatcher) Begin(now raft.Ticks, end raft.Mark) {
 	d.compare(end)
 }
 
-// enter begins a new exchange in state s, and forgets the pushes that are in flight.
+// enter switches to state s, and forgets the pushes that are in flight. It raises Seq, so that their answers can be
+// recognized as late.
 func (d *Dispatcher) enter(s State) {
 	d.State, d.asked, d.reset = s, false, false
 	d.Seq++

@@ -41,7 +41,8 @@ func (d *Dispatcher) ask(v *View) {
 		m.Type, m.Reset, m.Nonce = raft.Truncate, d.reset, d.nonce
 	}
 	if d.reset {
-		// Due has ensured that probe is still the base of the log, so BaseRecord applies at probe.
+		// The follower will empty its log, so it must be told who the members are as of probe. BaseRecord is that list,
+		// because Due has ensured that probe is still the entry just before the leader's first entry.
 		m.Base = v.BaseRecord
 	}
 	v.send(d, m)
@@ -51,8 +52,8 @@ func (d *Dispatcher) ask(v *View) {
 func (d *Dispatcher) pushEntries(v *View) {
 	end := v.Log.Last
 	if d.NonVoter {
-		// A non-voter gets only committed entries. With the longest log it could refuse every candidate, and it cannot
-		// run for election itself.
+		// A non-voter gets only committed entries. Otherwise it could have the longest log when it is promoted. It
+		// would then refuse every candidate, and could not run for election itself until it learned of the promotion.
 		end = v.Committed
 	}
 	for d.Next <= end && len(d.inflight) < v.Limits.MaxInflightBatches {
@@ -171,10 +172,11 @@ func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	}
 }
 
-// Reconfirm starts a new comparison with an idle follower that has acknowledged its last entries only while it was
-// recovering. The comparison has two purposes. A recovering follower that has restarted learns again that its log
-// matches the leader's log. A follower that has regained its vote acknowledges the entries again, so that they count
-// for the quorum. While entries are being appended, the next Append has the same effects.
+// Reconfirm compares the logs again if an idle follower has acknowledged its last entries only while it was recovering
+// from a loss of data. Such acknowledgements count for no quorum. If the follower has regained its vote since then, its
+// answer acknowledges the entries again, and they now count. If it is still recovering and has restarted, it learns
+// again that its log matches the leader's log, which it must know to regain its vote. While entries are being appended,
+// the next Append has the same effects.
 func (d *Dispatcher) Reconfirm(v *View) {
 	if d.State == Appending && len(d.inflight) == 0 && d.Match == v.Log.Last && (d.Learner || d.Acked < d.Match) {
 		d.compare(v.Log.End())

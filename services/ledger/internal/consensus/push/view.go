@@ -2,7 +2,7 @@ package push
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Limits sets the sizes and the timing of the pushes to one follower.
+// Limits sets the sizes and the timing of the replication messages (pushes) to one follower.
 type Limits struct {
 	// Retry is how long the leader waits for the answer to a push before it tries again.
 	Retry raft.Ticks
@@ -17,9 +17,9 @@ type Limits struct {
 	MaxInflightBytes int64
 	// MaxInflightBatches is the most Appends that may be sent and not yet acknowledged.
 	MaxInflightBatches int
-	// CommitDelay is how long a new commit index waits for an Append that can carry it. The wait applies only while
-	// Appends are less than CommitDelay apart. It saves a COMMIT and its answer, which cost as much as an Append of one
-	// entry. With 0, a COMMIT is sent at once.
+	// CommitDelay is how long the leader postpones a COMMIT, in the hope that the next Append can carry the new commit
+	// index instead. That saves the COMMIT and its answer, which cost as much as an Append of one entry. The leader
+	// waits only while its Appends are less than CommitDelay apart. With 0, a COMMIT is sent at once.
 	CommitDelay raft.Ticks
 	// NewQuota creates the rate limit for one follower. If it is nil, no rate is limited.
 	NewQuota func() Quota
@@ -27,8 +27,8 @@ type Limits struct {
 	ThrottlePoint int64
 }
 
-// Log tells a Dispatcher the sizes of stored entries, so that it can form batches. The log must contain all entries
-// that the core had handed out by its last Advance.
+// Log tells a Dispatcher the sizes of stored entries, so that it can form batches. The log must contain the entries of
+// every consensus.Ready that has been completed with Advance.
 type Log interface {
 	// Extent measures a batch that begins at entry first and ends no later than entry last. It returns the number and
 	// total size of the entries that fit into maxEntries and maxBytes. The first entry is included even if it is larger
@@ -50,7 +50,8 @@ type View struct {
 	Key        raft.Key
 	// RecordIndex is the index of the leader's newest membership record.
 	RecordIndex raft.Index
-	// BaseRecord is the membership record that applies at Log.Base. It is nil if the initial members apply there.
+	// BaseRecord lists the members as of Log.Base, the entry just before the leader's first entry. A follower that must
+	// empty its log gets this list. It is nil if the members had not changed by then.
 	BaseRecord *raft.Record
 	// Now is the current time on the leader's clock.
 	Now raft.Ticks
@@ -59,7 +60,8 @@ type View struct {
 	// Committed is the leader's commit index.
 	Committed raft.Index
 	Limits    *Limits
-	// Silence is how long the leader's lease assumes that a follower refuses to vote after a heartbeat.
+	// Silence is how long a follower is expected to refuse votes after it has received a heartbeat. The leader's lease
+	// relies on that.
 	Silence raft.Ticks
 	// Store measures the entries up to Written.
 	Store Log

@@ -12,7 +12,8 @@ type Generation struct {
 	ID uint64
 	// Parent is the ID of the generation from which this one was recovered.
 	Parent uint64
-	// Shared is the survivor's commit index at the recovery. Both generations have the same entries up to it.
+	// Shared is the commit index that the surviving node had when the group was recovered from its log. This generation
+	// and its parent have the same entries up to that index.
 	Shared Index
 }
 
@@ -23,10 +24,10 @@ func (g Generation) After(o Generation) bool {
 
 func (g Generation) String() string { return fmt.Sprintf("%d.%x", g.Number, g.ID) }
 
-// Suffix returns the text that is appended to the group's name in messages and on disk. Older versions know neither
-// generations nor membership changes, but they compare names, so the suffix makes them refuse data that they would
-// misread. changed says whether the members have ever changed. The suffix is empty for a group that has had neither a
-// recovery nor a membership change.
+// Suffix returns the text that is appended to the group's name in messages and on disk. Older versions of the ledger
+// know neither generations nor membership changes, and would misread the data of a group that has had either. They do
+// compare the group's name, so the suffix makes them refuse that data. changed says whether the members have ever
+// changed. The suffix is empty for a group that has had neither a recovery nor a membership change.
 func Suffix(g Generation, changed bool) string {
 	suffix := ""
 	if g.Number > 0 {
@@ -38,9 +39,9 @@ func Suffix(g Generation, changed bool) string {
 	return suffix
 }
 
-// Recovered returns the hard state with which the node self founds a new generation with the given id. last is the term
-// of the node's last entry, and committed is its commit index. The result may be saved only on an operator's explicit
-// order.
+// Recovered returns the hard state with which the surviving node self restarts its group from its own log, after the
+// group has lost its quorum for good. This begins a new generation with the given id. last is the term of the node's
+// last entry, and committed is its commit index. The result may be saved only on an operator's explicit order.
 func (h HardState) Recovered(self NodeID, id uint64, last Term, committed Index) HardState {
 	return HardState{
 		Term: max(h.Term, last) + 1, Vote: self, Voter: true, Founding: true, Group: h.Group,

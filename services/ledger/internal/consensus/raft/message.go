@@ -1,6 +1,7 @@
 package raft
 
-// MessageType names a message. The four pushes and their answers keep DLedger's names.
+// MessageType names a message. The leader's four replication messages (Compare, Truncate, Append and Commit) are called
+// pushes, as in DLedger.
 type MessageType uint8
 
 // These are the message types. Each comment names the fields of Message that the type uses. An answer repeats the Seq,
@@ -8,11 +9,12 @@ type MessageType uint8
 const (
 	// Compare asks whether the follower has the entry (Index, LogTerm).
 	Compare MessageType = iota + 1
-	// CompareAnswer names, in Index and LogTerm, the follower's nearest entry that could be common to both logs. It
-	// also has the follower's End and Commit, and its Nonce.
+	// CompareAnswer names, in Index and LogTerm, the follower's last entry that the leader may have too, judging by the
+	// entry in the Compare. It also has the follower's End, Commit and Nonce.
 	CompareAnswer
 	// Truncate orders the follower to remove all entries after (Index, LogTerm). With Reset, the follower empties its
-	// log and continues after that entry. Nonce is copied from the answer on which the order is based.
+	// log and continues after that entry. Nonce is copied from the follower's answer that showed where the logs differ,
+	// so that a follower that has restarted since then refuses the order.
 	Truncate
 	// TruncateAnswer confirms that the follower has the leader's log up to Index. End is its last index.
 	TruncateAnswer
@@ -20,7 +22,8 @@ const (
 	// Append describes the entries by Count and Bytes, and an incoming one has them in Entries.
 	Append
 	// AppendAnswer confirms that the follower's log is durable and equal to the leader's log up to Index. It also has
-	// the follower's End and Commit. In a refusal, Index and LogTerm are a hint, as in CompareAnswer.
+	// the follower's End and Commit. In a refusal, Index and LogTerm name the follower's last entry that the leader may
+	// have too.
 	AppendAnswer
 	// Commit is an Append without entries. It only advances the follower's commit index.
 	Commit
@@ -46,8 +49,9 @@ const (
 	ReadIndex
 	// ReadIndexAnswer has that index in Index, unless it is a refusal. It repeats the Nonce of the request.
 	ReadIndexAnswer
-	// Rejoin asks a member for its term, and a leader also for its last index. A recovering node sends it to regain its
-	// vote, and a node that cannot be elected sends it to learn whether it was removed. It uses Nonce.
+	// Rejoin asks a member for its term, and a leader also for its last index. A node that may have lost its disk sends
+	// it to regain its right to vote. A node that may not run for election sends it to learn whether it was removed
+	// from the group. It uses Nonce.
 	Rejoin
 	// RejoinAnswer reports the member's Term, Leads, Founds and End. It repeats the Nonce of the request.
 	RejoinAnswer
@@ -72,21 +76,24 @@ type Message struct {
 
 	// Group is the identity of the sender's group.
 	Group Identity
-	// Generation is the generation of the sender's log.
+	// Generation identifies the history that the sender's log belongs to. It changes when an operator recovers the
+	// group from one surviving node.
 	Generation Generation
-	// PeersSum is the Record.Sum of the sender's initial members. It lets voters detect that they were configured with
-	// different members. It is 0 if the sender is recovering, was added later, or has a membership record.
+	// PeersSum is a hash (Record.Sum) of the members that the sender's group began with. It lets voters detect that
+	// they were configured with different members. It is 0 if the sender may have lost its disk, if it was added to the
+	// group later, or if the members have changed since the beginning.
 	PeersSum uint64
-	// Peers lists the initial members in a Heartbeat, so that a recovering follower can learn them. It is only set if
-	// the members have never changed and the follower may be recovering.
+	// Peers lists, in a Heartbeat, the members that the group began with. A follower that has lost its disk learns them
+	// from it, in case its own configuration is wrong. Peers is set only if the members have never changed, and the
+	// follower may be in that state.
 	Peers *Record
-	// FromKey and ToKey are the member keys of the sender and the receiver. A request takes ToKey from the sender's
-	// membership record. An answer has the keys of its request, swapped.
+	// FromKey and ToKey distinguish the sender and the receiver from earlier members with the same ids; see Key. A
+	// request takes ToKey from the sender's membership record. An answer has the keys of its request, swapped.
 	FromKey, ToKey Key
 	// RecordIndex is the index of the sender's newest membership record, or 0 if its members have never changed.
 	RecordIndex Index
-	// Base is set in a Truncate with Reset. It is the membership record that applies at Index, or nil if the initial
-	// members apply there.
+	// Base is set in a Truncate with Reset, which empties the follower's log. It tells the follower who the members are
+	// as of the entry Index. It is nil if the members had not changed by then.
 	Base *Record
 
 	// Index and LogTerm name an entry. The message type determines which one.
@@ -107,9 +114,12 @@ type Message struct {
 	// Entries holds the entries of an incoming Append.
 	Entries []Entry
 
-	// Seq numbers the leader's exchange with one follower, so that late answers to pushes can be recognized.
+	// Seq is a number that the leader raises whenever it begins a new phase of replication with this follower, such as
+	// a new comparison of the logs. The answer repeats it, so the leader can recognize late answers from an earlier
+	// phase.
 	Seq uint64
-	// Round numbers the heartbeats of one leadership.
+	// Round counts how often this leader has sent heartbeats to all followers. The answer repeats it, so the leader
+	// knows which heartbeat was answered.
 	Round uint64
 	// Sent is the time on the leader's clock at which it sent the heartbeat.
 	Sent Ticks
@@ -136,13 +146,14 @@ type Message struct {
 	Full bool
 	// Leads is true in a RejoinAnswer if the sender is the leader.
 	Leads bool
-	// Founds is true in a RejoinAnswer if the sender leads as the founder of a new generation, without an election.
+	// Founds is true in a RejoinAnswer if the sender leads without an election, because an operator has just recovered
+	// the group from the sender's log.
 	Founds bool
 	// Removed tells the receiver of an answer that it is no longer a member: the sender has a committed membership
 	// record that is newer than the receiver's record and does not list the receiver.
 	Removed bool
-	// Learner is true if the sender is recovering (HardState.Voter is false). Its answers count for no quorum. A
-	// ReadIndex never sets Learner.
+	// Learner is true if the sender is recovering: it may have lost votes or entries, so its HardState.Voter is false.
+	// Its answers count for no quorum. A ReadIndex never sets Learner.
 	Learner bool
 }
 

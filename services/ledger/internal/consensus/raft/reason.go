@@ -16,13 +16,13 @@ const (
 	NoLeader                 // This node knows no leader.
 	StaleAnswer              // The answer belongs to a request that is no longer current.
 	BadBatch                 // The entries of an Append have invalid indexes, terms, sizes or kinds.
-	Gap                      // The follower's log ends before the entry that the push builds on.
+	Gap                      // The follower's log ends before the entry that the leader's message names.
 	Conflict                 // The follower has a different entry at this index.
 	CommittedConflict        // A different entry is already committed at this index.
 	TruncateCommitted        // The truncation would remove committed entries.
 	TruncateStale            // The truncation is based on an outdated comparison of the logs.
 	CommitBeyondEnd          // The announced commit index lies beyond the follower's entries.
-	Overload                 // The follower has too many unwritten bytes. The leader will repeat the push.
+	Overload                 // The follower has too many unwritten bytes. The leader will repeat the Append.
 	LeaderAlive              // The voter has heard from a leader within the election timeout.
 	AlreadyVoted             // The voter has voted for another node, or knows the leader of this term.
 	ShortLog                 // The candidate's log is less up to date than the voter's log.
@@ -33,8 +33,8 @@ const (
 	TransferLag              // The target of a transfer is too far behind, does not answer, or cannot vote.
 	ReadsFull                // Too many reads are waiting.
 	PurgeUncommitted         // The purge would remove entries that are not committed.
-	WrongGeneration          // The sender's log belongs to another generation.
-	Founding                 // The group was recovered, and does not have a quorum of voters yet.
+	WrongGeneration          // The sender's log is from before or after a recovery of the group; see Generation.
+	Founding                 // The group was recovered from one node's log, and no quorum has copied that log yet.
 	WrongGroup               // The sender belongs to another group with the same name.
 	PeersDiffer              // The sender was configured with different initial members.
 	NumReasons

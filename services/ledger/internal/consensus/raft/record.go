@@ -10,7 +10,7 @@ import (
 const MaxMembers = 15
 
 // Key distinguishes a member from all earlier and later members with the same id. A node draws a random key when it is
-// added to a group. The initial members of a group or of a generation have the key 0.
+// added to a group. The members with which a group begins, or begins again after a recovery, have the key 0.
 type Key uint64
 
 // Member is one node of a group.
@@ -29,8 +29,8 @@ type Record struct {
 	// At names the log entry that holds the record. Index 0 means that the record lists the initial members and is not
 	// in the log. This is unambiguous, because entry 0 is always a no-op or a client's entry.
 	At Mark
-	// Generation is the ID of the generation to which the record applies. A recovered log still contains records of
-	// earlier generations, which are ignored.
+	// Generation is the Generation.ID that the group had when the record was written. A recovery from one surviving
+	// node changes that ID, so that the older records in the survivor's log are ignored.
 	Generation uint64
 	// Members is sorted by ID.
 	Members []Member

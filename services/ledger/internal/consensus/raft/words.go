@@ -9,8 +9,8 @@ type Term int64
 // NodeID names a member, for example "n0". It corresponds to DLedger's selfId.
 type NodeID string
 
-// Ticks is a point in time or a duration on the node's monotonic clock. The driver chooses the unit, and must use the
-// same unit for all durations in the core's configuration.
+// Ticks is a point in time or a duration on the node's monotonic clock. The caller of the consensus core chooses the
+// unit, and must use the same unit for all durations in the core's configuration.
 type Ticks int64
 
 // NoIndex and NoTerm are the last index and the last term of a log that has never had an entry.
@@ -43,8 +43,8 @@ type Entry struct {
 	Kind  Kind
 	// Size is the number of bytes that the entry takes in the log, including its header.
 	Size int
-	// Payload belongs to the driver. The core passes it on without reading or copying it. It must not change until the
-	// Ready that carries the entry has been completed with Advance.
+	// Payload belongs to the driver, the code that does the I/O for the consensus core. The core passes it on without
+	// reading or copying it. It must not change until the Ready that carries the entry has been completed with Advance.
 	Payload []byte
 	// Record is the decoded payload of an entry of kind Members. It is nil for all other kinds.
 	Record *Record
@@ -56,17 +56,19 @@ type HardState struct {
 	Term Term
 	// Vote is the candidate that this node has voted for in Term. It is empty if the node has not voted.
 	Vote NodeID
-	// Voter is true if the node still has all votes and entries that it has ever confirmed. It is false while the node
-	// is recovering, for example after it has lost its disk. It is independent of Member.Voter, which is the role that
-	// an operator has assigned.
+	// Voter is true if the node still remembers every vote that it has given, and has every entry that it has
+	// acknowledged. It is false while the node is recovering, for example after it has lost its disk. It is independent
+	// of Member.Voter, which is the role that an operator has assigned.
 	Voter bool
 
-	// Key is the member key under which the node gives its votes and acknowledgements.
+	// Key distinguishes this node from earlier members with the same id. The node's votes and acknowledgements count
+	// only if the list of members has the same key for it.
 	Key        Key
 	Group      Identity
 	Generation Generation
-	// Founding is true while a new generation is being founded. Vote then names the founder, which leads Term without
-	// an election until a quorum has its log. No other node runs for election until it knows that the founding is over.
+	// Founding is true while the group restarts from the log of one surviving node, the founder, after an operator has
+	// recovered it. Vote then names the founder, which leads Term without an election until a quorum has its log. No
+	// other node runs for election until it knows that this phase is over.
 	Founding bool
 }
 

@@ -30,7 +30,8 @@ type check struct {
 	facts   map[raft.Mark]fact
 	// committed holds each committed entry at its index, as the first node published it.
 	committed []raft.Mark
-	// reached maps each term to the last index that a node in that term was the first to publish as committed.
+	// reached maps each term to the highest index that was committed in that term. An entry counts for the term of the
+	// node that first published it as committed.
 	reached map[raft.Term]raft.Index
 	// records lists the committed membership records.
 	records  []*raft.Record
@@ -38,9 +39,10 @@ type check struct {
 	reads    map[uint64]raft.Index
 	nodes    []view
 	losses   []loss
-	// settled is the group's settled id, or 0 if no id is settled yet.
+	// settled is the group's final id, or 0 if no node considers its group id final yet.
 	settled uint64
-	// kept is the last entry of the log on which this generation was founded.
+	// kept is the last entry of the log from which the operator has last recovered the group. The recovered group must
+	// not lose it. Its index is NoIndex if there was no recovery.
 	kept raft.Mark
 }
 
@@ -55,7 +57,7 @@ type loss struct {
 
 // view records what one node has shown to the outside.
 type view struct {
-	// term is the highest term in which the node has sent a promise.
+	// term is the highest term in which the node has sent a message that relies on its saved state, such as a vote.
 	term      raft.Term
 	published raft.Index
 	// seenTerm is the highest term that the node has reported since its last start.
@@ -142,8 +144,8 @@ func (c *check) vote(n *node) {
 	}
 }
 
-// truncation checks that no committed entry is removed, and that a reset continues after a committed entry with the
-// right membership record.
+// truncation checks that no committed entry is removed, and checks a truncation that empties the log (Reset): the log
+// must continue after a committed entry, with the members as of that entry.
 func (c *check) truncation(n *node, to *consensus.Truncation) {
 	if !n.current() {
 		return
@@ -179,7 +181,8 @@ func (c *check) entry(n *node, before raft.Mark, e raft.Entry) {
 	c.facts[at] = f
 }
 
-// promise records a promise that a node sends, and checks that the node votes only once in a term.
+// promise records a message that relies on the node's saved state, such as a vote or an acknowledgement. It checks that
+// the node votes only once in a term.
 func (c *check) promise(n *node, m raft.Message) {
 	if !n.current() {
 		return
@@ -266,7 +269,7 @@ func (c *check) publish(n *node, r consensus.Ready) {
 		at := raft.Mark{Index: i, Term: n.disk.base.Term}
 		if e := n.disk.entry(i); e != nil {
 			at.Term = e.Term
-		} else if i < n.disk.base.Index { // A reset has skipped this entry.
+		} else if i < n.disk.base.Index { // The node has emptied its log, and continues after this entry.
 			continue
 		}
 		if i == c.kept.Index && at != c.kept {

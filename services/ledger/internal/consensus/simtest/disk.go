@@ -13,10 +13,11 @@ type disk struct {
 	log       []raft.Entry
 	committed raft.Index
 	floor     raft.Index
-	// record is the membership record that applies at base.
+	// record is the last membership record that was purged from the log, or nil if there is none.
 	record  *raft.Record
 	learned *raft.Record
-	// group is the number of the bootstrap that the data descends from. The core does not see it.
+	// group says which group the data belongs to. Groups are numbered by the bootstraps that created them. The core
+	// does not see this number.
 	group int
 }
 
@@ -89,8 +90,8 @@ func (d *disk) keep(last raft.Index) {
 	d.log, d.committed = d.log[:n:n], min(d.committed, last)
 }
 
-// write performs the writes of a Ready in the driver's order. Everything except the entries is durable at once. It
-// returns false if the node has crashed between two writes.
+// write performs the writes of a Ready in the order that package consensus requires. Everything except the entries is
+// durable at once. It returns false if the node has crashed between two writes.
 func (n *node) write(r *consensus.Ready) bool {
 	d := &n.disk
 	if r.Learned != nil {
@@ -187,8 +188,8 @@ func (n *node) crash(mode int) {
 	n.w.check.crashed(n)
 }
 
-// losePower makes a node with async flush lose its page cache. As in the real log, the node then restarts without its
-// right to vote.
+// losePower makes a node with async flush lose its page cache. Like a real node, it then restarts without its right to
+// vote, because it may have lost entries that it had acknowledged.
 func (n *node) losePower() {
 	n.crash(0)
 	n.w.stats.PowerLosses++

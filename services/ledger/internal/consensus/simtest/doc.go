@@ -16,6 +16,10 @@
 //	                           └──────────── network: late, twice, never ◀────────┘
 //	after every step: check
 //
+// In the diagram, the arrows follow the flow of events. The seed yields a plan of faults, which the world carries out.
+// Each node passes its inbox to its core and carries out the resulting Ready. The messages that it sends return through
+// the network, which may deliver them late, twice or never.
+//
 // A node continues to handle inputs while its flush runs. A loss of power strikes one node or all nodes at once, and
 // destroys none, some or all of the unflushed entries.
 //
@@ -32,8 +36,8 @@
 // At the end all faults stop, and the group must agree on its log and commit new entries.
 //
 // No check is ever turned off. A node that loses its disk must have all its committed entries again before it saves its
-// right to vote. A recovery may lose only the entries that the surviving node lacks. A membership change must leave a
-// majority of voters that can store entries.
+// right to vote. When the operator recovers the group from one surviving node, the group may lose only the entries that
+// the surviving node lacks. A membership change must leave a majority of voters that can store entries.
 //
 // Run always gives the same result for the same Options. Minimise removes from a plan the actions that a failure does
 // not need, and a Failure prints how to replay it.

@@ -24,7 +24,7 @@ func forOldRelease(m *raft.Message) {
 
 // choosePeers sets the peer list of an empty node. An initial member gets all initial members, and any other node gets
 // only itself. After a wipe, the list is random in half of the cases, to imitate an operator's mistake. That is not
-// done while an old version runs, because it would trust the wrong list.
+// done while a node imitates an old version of the ledger, which could not detect the wrong list.
 func (n *node) choosePeers() {
 	w := n.w
 	if n.peers = w.founderIDs(); !slices.Contains(n.peers, n.id) {
@@ -58,8 +58,8 @@ func (w *world) bootstrap(withID bool) {
 	}
 }
 
-// beginAnew wipes the initial members and bootstraps them as a new group. With the operator Successors, it also wipes
-// all other members. The remaining nodes keep running with their data.
+// beginAnew wipes the initial members and bootstraps them as a new group. If Options.Operator is Successors, it also
+// wipes all other members. The remaining nodes keep running with their data.
 func (w *world) beginAnew() {
 	w.stats.Bootstraps++
 	members := w.members()
@@ -70,14 +70,15 @@ func (w *world) beginAnew() {
 			w.after(1+w.rng.Int64N(electMin), n.start)
 		}
 	}
-	// Two groups without settled ids cannot be told apart, so the new group needs an id if the old one may lack one.
+	// Nodes can tell two groups apart only if at least one of them has a final (settled) id. So if the old group may
+	// lack one, the new group must get its id from the bootstrap.
 	unsettled := w.now-w.unsettledAt < notice || slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return !n.disk.blank() && !n.disk.hard.Group.Settled
 	})
 	w.bootstrap(unsettled || w.rng.IntN(2) == 0)
 }
 
-// identity checks that all nodes of a group settle the same id.
+// identity checks that all nodes that consider their group id final (settled) have the same id.
 func (c *check) identity(n *node) {
 	if g := n.saved.hard.Group; n.current() && g.Settled && c.settled != g.ID {
 		if c.settled != 0 {
@@ -88,7 +89,7 @@ func (c *check) identity(n *node) {
 }
 
 // wipeMisled wipes the members that are stuck outside their group, as the node's status advises an operator to do. This
-// happens to a wiped node that receives a delayed message from before the group's id was settled. The node adopts that
+// happens to a wiped node that receives a delayed message from before the group's id became final. The node adopts that
 // message's term without the id, so the group refuses it and it never regains its vote.
 func (w *world) wipeMisled() {
 	for _, n := range w.members() {

@@ -35,7 +35,7 @@ func (d *disk) records() []*raft.Record {
 	return all
 }
 
-// found makes the given nodes the initial members.
+// found makes the given nodes the members that the group begins with.
 func (w *world) found(nodes []*node) {
 	w.founders = &raft.Record{}
 	for _, n := range w.nodes {
@@ -94,8 +94,9 @@ func (w *world) canSpare(n *node) bool {
 	return !slices.ContainsFunc(w.liveRecords(), func(r *raft.Record) bool { return !w.hasMajority(r, n) })
 }
 
-// hasMajority reports whether the voters of r could elect a leader without n. A majority must be allowed to run and
-// have its right to vote, and at least one of these nodes must not be waiting for the founder of a generation.
+// hasMajority reports whether the voters of r could elect a leader without n. A majority must have the right to vote,
+// and must not be kept down by the simulation. At least one of these nodes must also be able to lead. Just after a
+// recovery, only the node from whose log the group was recovered is able to.
 func (w *world) hasMajority(r *raft.Record, n *node) bool {
 	intact, leads := 0, false
 	for _, m := range r.Members {
@@ -109,7 +110,8 @@ func (w *world) hasMajority(r *raft.Record, n *node) bool {
 	return leads && intact > r.Voters()/2
 }
 
-// votesAs reports whether the node has saved the right to vote under the key of member m.
+// votesAs reports whether the node's saved state lets it vote as the member m. It must have the right to vote, and must
+// have m's key rather than the key of an earlier member with the same id.
 func (n *node) votesAs(m raft.Member) bool {
 	return n.current() && n.saved.hard.Voter && n.saved.hard.Key == m.Key
 }

@@ -5,7 +5,7 @@ import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 // packet is a message together with information that the cores do not see.
 type packet struct {
 	raft.Message
-	// group is the number of the bootstrap that the sender's data descends from.
+	// group says which group the sender's data belongs to. Groups are numbered by the bootstraps that created them.
 	group int
 }
 

@@ -13,7 +13,8 @@ import (
 // maxInbox is the most messages that may wait for a node. Further ones are lost, as in the real transport.
 const maxInbox = 512
 
-// node is a simulated driver of one core. It follows the order of steps that package consensus requires.
+// node simulates one member of the group: it owns a core, and does that core's I/O on a simulated disk and network. It
+// follows the order of steps that package consensus requires.
 type node struct {
 	w     *world
 	id    raft.NodeID
@@ -33,7 +34,7 @@ type node struct {
 	paused bool
 	// banned is true while the node must stay down.
 	banned bool
-	// old is true if the node imitates an old version, which knows no group identity and blocks while it flushes.
+	// old is true if the node imitates an old version, which knows no group ids, and handles no input while it flushes.
 	old bool
 	// peers is the node's Config.Peers.
 	peers   []raft.NodeID
@@ -150,7 +151,8 @@ func (n *node) pump() {
 		inbox := n.inbox
 		n.inbox = nil
 		if n.tickDue {
-			// The core learns of purges only at a tick, which is later than with the real driver.
+			// The core learns of purges only at a tick. That is later than in a real node, which tells the core before
+			// every batch of inputs.
 			n.learnPurge()
 		}
 		for _, m := range inbox {
@@ -169,8 +171,7 @@ func (n *node) pump() {
 	}
 }
 
-// step hands a message to the core. While the disk is full, it drops entries and TakeLeadership, as the real driver
-// does.
+// step hands a message to the core. While the disk is full, it drops entries and TakeLeadership, as a real node does.
 func (n *node) step(p *packet) {
 	m := p.Message
 	if n.w.opts.Trace {
@@ -238,7 +239,8 @@ func (n *node) send(m raft.Message) {
 	n.w.net.send(n, &packet{m, n.disk.group})
 }
 
-// finish completes a Ready: it sends the promises, publishes the commit index, and begins the flush.
+// finish completes a Ready: it sends the messages that had to wait for the disk (Ready.Promises), publishes the commit
+// index, and begins the flush.
 func (n *node) finish(r consensus.Ready) {
 	for _, m := range r.Promises {
 		n.w.check.promise(n, m)

@@ -12,12 +12,14 @@ type Operator int
 // These are the operators.
 const (
 	NoOperator Operator = iota
-	// Purges raises purge floors, and lets all nodes purge without telling their cores at once. It also checks, before
-	// the faults end, that the group makes progress while a minority stays down.
+	// Purges orders the group to remove old entries. The nodes remove them from their disks, and tell their cores only
+	// later. It also checks, before the faults end, that the group makes progress while a minority stays down.
 	Purges
-	// Recoveries founds new generations on the log of a random node, while the old members keep running for a while.
+	// Recoveries restarts the group from the log of a random node, as `ledger recover` does, while the old members keep
+	// running for a while.
 	Recoveries
-	// Changes adds, promotes and removes members, using two spare nodes. It founds new generations less often.
+	// Changes adds, promotes and removes members, using two spare nodes. It recovers the group less often than
+	// Recoveries does.
 	Changes
 	// Successors wipes all members and bootstraps a new group of the same name. Removed nodes keep their disks.
 	Successors
@@ -52,7 +54,8 @@ func (w *world) operate() {
 	w.after(1+w.rng.Int64N(24), w.operate)
 }
 
-// raiseFloor simulates an operator's order to purge, which any member accepts.
+// raiseFloor simulates an operator's order to purge the entries before some committed index, which is called the floor.
+// Any member accepts such an order, not only the leader.
 func (n *node) raiseFloor() {
 	floor := n.core.Purgeable().Limit + 1 - raft.Index(n.w.rng.IntN(8))
 	n.w.stats.Floors++
@@ -62,7 +65,8 @@ func (n *node) raiseFloor() {
 	n.purgeTo(raft.NoIndex)
 }
 
-// purgeTo saves the floor and removes the entries up to last from the disk. The core learns of it later.
+// purgeTo removes the entries up to last from the disk. It also saves the floor, the index before which the operator
+// has ordered a purge. The core learns of the removal later.
 func (n *node) purgeTo(last raft.Index) {
 	d, floor := &n.disk, n.core.Purgeable().Floor
 	switch published := n.w.check.published(n); {
@@ -89,7 +93,8 @@ func (n *node) learnPurge() {
 	}
 }
 
-// purgedToFloor reports whether every member has purged up to the highest floor that any member has saved.
+// purgedToFloor reports whether every member has carried out the operator's orders to purge. Such an order names a
+// floor, the first index to keep. No member may still have an entry before the highest floor that any member has saved.
 func (w *world) purgedToFloor() bool {
 	floor := raft.Index(0)
 	for _, n := range w.members() {

@@ -47,7 +47,7 @@ var kindNames = [...]string{
 	"crash between two writes", "wipe, and crash in the rejoin of", "take power from", "fill the disk of",
 }
 
-// onLeader in place of an action's node selects the node that leads when the action is performed.
+// onLeader is a special value of action.node. It selects the node that leads when the action is performed.
 const onLeader = -1
 
 type action struct {
@@ -145,7 +145,7 @@ func (w *world) perform(i int, a action) {
 	}
 }
 
-// transferTo transfers leadership to n. In half of the modes, the old leader then stops receiving messages, so it does
+// transferTo transfers leadership to n. If a.mode is 2 or 3, the old leader then stops receiving messages, so it does
 // not learn of its successor.
 func (w *world) transferTo(n *node, a action) {
 	l := w.leader()

@@ -2,7 +2,7 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// quotaPerTick is the rate of the push quota, in bytes for each tick.
+// quotaPerTick limits the replication to a follower that is far behind, in bytes for each tick.
 const quotaPerTick = 100
 
 // quota is a push.Quota without bursts: unused allowance does not accumulate.

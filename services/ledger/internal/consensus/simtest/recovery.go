@@ -2,14 +2,15 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// current reports whether the node belongs to the newest group and generation. The invariants are not checked on other
-// nodes, but those nodes must not harm the newest group.
+// current reports whether the node's data belongs to the group as it is now, rather than to the time before the last
+// bootstrap or the last recovery. The invariants are not checked on the outdated nodes, but those nodes must not harm
+// the current group.
 func (n *node) current() bool {
 	return n.disk.group == n.w.group && n.disk.hard.Generation == n.w.generation
 }
 
-// recoverOrWipe occasionally founds a new generation on n. If n was left behind in an older group or generation, it
-// wipes n sooner or later.
+// recoverOrWipe occasionally recovers the group from the log of n, as an operator would after a loss of the quorum. If
+// n still has data from before the last bootstrap or recovery, it instead wipes n sooner or later.
 func (w *world) recoverOrWipe(n *node) {
 	rarity := 150
 	if w.opts.Operator >= Changes {
@@ -28,8 +29,8 @@ func (w *world) recoverOrWipe(n *node) {
 	}
 }
 
-// recover simulates the command `ledger recover` on the survivor n. The checks start afresh, and require that the new
-// generation keeps the survivor's whole log.
+// recover simulates the command `ledger recover` on the survivor n. The checks start afresh, and require that the
+// recovered group keeps the survivor's whole log.
 func (w *world) recover(n *node) {
 	n.crash(w.rng.IntN(4))
 	d := &n.saved
@@ -53,7 +54,7 @@ func (w *world) recover(n *node) {
 		before = raft.Mark{Index: e.Index, Term: e.Term}
 	}
 	w.after(w.rng.Int64N(electMax), n.start)
-	for range w.rng.IntN(4) { // Crash the founder a few times while the other members join.
+	for range w.rng.IntN(4) { // Crash the survivor a few times while the other members join.
 		w.after(w.rng.Int64N(4*electMax), func() {
 			if !w.calm {
 				n.crash(w.rng.IntN(4))
@@ -63,8 +64,8 @@ func (w *world) recover(n *node) {
 	}
 }
 
-// refound chooses the initial members of a new generation: the survivor and the first other nodes. Only the survivor's
-// configuration is changed to list them.
+// refound chooses the members with which a recovered group begins: the survivor, and enough other nodes to make
+// Options.Nodes members. Only the survivor's configuration is changed to list them.
 func (w *world) refound(survivor *node) {
 	if w.opts.Operator < Changes {
 		return

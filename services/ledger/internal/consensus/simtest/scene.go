@@ -33,9 +33,10 @@ func (w *world) hunt(until int64) {
 	w.after(1+w.rng.Int64N(24), func() { w.hunt(until) })
 }
 
-// ambush attacks the leader's lease. It first cuts the leader off from the follower n. Then it isolates the leader
-// completely: either as soon as n asks for votes, or at a random time, at which it also restarts the other followers.
-// Meanwhile it writes to the new leader and reads from the old one.
+// ambush tries to make a leader serve a stale read under its lease, after another leader has been elected. It first
+// cuts the leader off from the follower n. Then it isolates the leader completely: either as soon as n asks for votes,
+// or at a random time, at which it also restarts the other followers. Meanwhile it writes to the new leader and reads
+// from the old one.
 func (w *world) ambush(n *node, a action) {
 	l := w.leader()
 	if l == nil || l == n {
@@ -45,7 +46,8 @@ func (w *world) ambush(n *node, a action) {
 	w.net.usual()
 	w.quiet = w.now + 3*electMax // Pause the writes, because a node that has missed entries would not be elected.
 	if w.uneven {
-		// Make node 1 the leader. Its longer timeouts give it the longer lease, but it hardly ever wins an election.
+		// Node 1 has longer election timeouts, and so a longer lease, which is the harder case. These timeouts also
+		// keep it from winning elections, so make it the leader by a transfer.
 		w.transferTo(w.nodes[1], action{})
 	}
 	w.after(24, func() { w.ambushFrom(cmp.Or(w.leader(), l), n, a) })

@@ -136,7 +136,7 @@ type world struct {
 	stats  Stats
 	trace  []string
 	failed string
-	// lossless becomes Failure.Lossless.
+	// lossless is true if the run has failed only by a stall or an alarm, before any data was lost.
 	lossless bool
 	// calm is true once all faults have ended.
 	calm bool
@@ -150,16 +150,18 @@ type world struct {
 	// uneven is true if every second node has longer election timeouts.
 	uneven bool
 
-	// group counts the bootstraps, and thereby identifies the newest group.
+	// group counts the bootstraps. Each bootstrap creates a new group, so the count identifies the newest group.
 	group int
-	// unsettledAt is when a node that is not blank last sent a message without a settled group id.
+	// unsettledAt is when a node last sent a message whose group id was not final yet. Empty nodes, which belong to no
+	// group, do not count.
 	unsettledAt int64
-	// generation is the newest generation.
+	// generation identifies the current history of the log. It changes whenever the operator recovers the group from
+	// one node.
 	generation raft.Generation
-	// founders lists the initial members of the newest generation.
+	// founders lists the members that the group began with at its last bootstrap or recovery.
 	founders *raft.Record
 	healedAt int64
-	// ordered is the highest purge floor that a node has accepted from the operator.
+	// ordered is the highest index before which the operator has ordered a purge.
 	ordered raft.Index
 }
 
@@ -214,7 +216,9 @@ func (w *world) begin() {
 	const withID, withoutID, oldRelease = 0, 1, 2
 	how := w.rng.IntN(oldRelease + 1)
 	if how == oldRelease && w.opts.Operator >= Changes {
-		// An old version is only imitated in messages, so the core of a group's sole member would still settle an id.
+		// The simulation imitates an old version only by removing the group id from messages. Membership changes can
+		// leave a single member, which needs no messages to make its id final, as no old version would. So these runs
+		// use no old version.
 		how = withoutID
 	}
 	for i := range w.opts.size() {
@@ -306,8 +310,8 @@ func (w *world) heal() {
 }
 
 // agreed reports whether the group has healed. All members must be able to vote, follow the same leader, be close to
-// the leader's commit index, and have purged up to the floor. They must have a settled group id, unless an old version
-// still runs. The leader must have committed an entry of its own term.
+// the leader's commit index, and have carried out every order to purge. They must have a final group id, unless an old
+// version still runs. The leader must have committed an entry of its own term.
 func (w *world) agreed() bool {
 	l := w.leader()
 	if !w.calm || l == nil || w.now < w.healedAt+healTime/8 {
