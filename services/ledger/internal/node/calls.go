@@ -25,7 +25,8 @@ const (
 	callEnlist
 )
 
-// call is a client's request to the loop. The loop fills in the results, and then sends exactly once to done.
+// call is a client's request to the loop, the goroutine that owns the core. The loop fills in the results, and then
+// sends exactly once to done.
 type call struct {
 	kind    callKind
 	entries []raft.Entry
@@ -36,7 +37,8 @@ type call struct {
 	// index is the result of a read.
 	index  raft.Index
 	change consensus.Change
-	// hard passes the group's identity to a bootstrap or an enlistment, and returns the hard state that was saved.
+	// hard is used by Bootstrap and Enlist. The caller sets the identity of the group in it, and the loop replaces it
+	// with the hard state that it has saved.
 	hard raft.HardState
 
 	// callers lists the callers of a proposal whose traces are sampled.
@@ -128,9 +130,10 @@ func (n *Node) ended(ctx context.Context, c *call, err error) error {
 	return err
 }
 
-// Read performs the first half of a linearizable read, on a leader or on a follower. It returns an index that is
-// committed on this node. The entries up to that index include every entry that was acknowledged to a client before
-// the call. Read returns ErrReadLost if it has not finished within readTimeout, whatever the cause.
+// Read prepares a linearizable read, on a leader or on a follower. It returns an index that is committed on this node,
+// and the caller then reads the log up to that index. The entries up to that index include every entry that was
+// acknowledged to a client before the call. Read returns ErrReadLost if it has not finished within readTimeout,
+// whatever the cause.
 func (n *Node) Read(ctx context.Context) (raft.Index, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrReadLost)
 	defer cancel()
@@ -200,9 +203,9 @@ type Status struct {
 	HandedOver uint64
 }
 
-// Status returns the node's status at the end of a round, so it shows only votes that are saved and entries that are
-// written. While the loop is blocked by a full disk, Status returns only the soft state, the commit index and the
-// node's counters.
+// Status returns the node's status. The loop takes it after it has finished its pending writes, so it shows only votes
+// that are saved and entries that are written. While the loop is blocked by a full disk, Status returns only the soft
+// state, the commit index and the node's counters.
 func (n *Node) Status(ctx context.Context) (Status, error) {
 	s := Status{Async: n.o.Async, Dropped: n.in.drops(), NoRoom: n.noRoom.Load(), HandedOver: n.HandedOver()}
 	fills := *n.fills.Load()

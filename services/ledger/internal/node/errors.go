@@ -28,23 +28,26 @@ var (
 	ErrTransferring = errdefs.New(errdefs.Unavailable, "LEADER_TRANSFERRING", "leadership is being handed over").WithRetry(retrySoon)
 	// ErrTransferFailed means that the target of a transfer did not take over in time, so this node remains the leader.
 	// It is DLedger's TAKE_LEADERSHIP_FAILED.
-	ErrTransferFailed = errdefs.New(errdefs.Aborted, "TAKE_LEADERSHIP_FAILED", "the target did not take over in time")
+	ErrTransferFailed = errdefs.New(errdefs.Aborted, "TAKE_LEADERSHIP_FAILED",
+		"the chosen member did not become the leader in time")
 	// ErrRefused means that the core has refused the request for a reason that has no error of its own. The metadata
 	// key "why" gives the reason.
 	ErrRefused = errdefs.New(errdefs.FailedPrecondition, "REFUSED", "the request cannot be carried out")
 	// ErrContradiction means that this node has committed entries that differ from the leader's entries. The node then
 	// refuses linearizable reads.
-	ErrContradiction = errdefs.New(errdefs.Unavailable, "COMMITTED_CONFLICT", "the node's committed entries contradict the leader's").
-				WithRemedy("see `tandemctl ledger status`")
+	ErrContradiction = errdefs.New(errdefs.Unavailable, "COMMITTED_CONFLICT",
+		"this node has committed entries that differ from the leader's entries").
+		WithRemedy("see `tandemctl ledger status`")
 	// ErrBootstrapRace means that the bootstrap was refused, because the node had already received a term or entries
 	// from a group.
 	ErrBootstrapRace = errdefs.New(errdefs.Aborted, "BOOTSTRAP_RACE", "the node joined a group during the bootstrap").
 				WithRemedy("no action is needed: the node catches up with that group")
-	// ErrFounding means that the request was refused, because this node has founded a new generation and no majority
-	// has its log yet.
-	ErrFounding = errdefs.New(errdefs.Unavailable, "GROUP_INCOMPLETE", "the recovered group waits for its members").
-			WithRetry(retrySoon).
-			WithRemedy("move the data folders of all other members aside, and start those members with empty folders")
+	// ErrFounding means that the request was refused, because an operator has recovered the group from this node's log,
+	// and no majority has copied that log yet.
+	ErrFounding = errdefs.New(errdefs.Unavailable, "GROUP_INCOMPLETE",
+		"the group was recovered from one node, and waits until a majority has copied that node's log").
+		WithRetry(retrySoon).
+		WithRemedy("move the data folders of all other members aside, and start those members with empty folders")
 	// ErrReadLost means that a read was not confirmed in time.
 	ErrReadLost = errdefs.New(errdefs.Unavailable, "READ_LOST", "no leader confirmed the read in time").WithRetry(retrySoon)
 	// ErrStopped means that the node has stopped. If a failure has stopped it, ErrStopped wraps that failure.

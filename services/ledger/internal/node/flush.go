@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// quickFlush is the duration below which the loop performs flushes itself. For such short flushes, switching to the
-// flusher and back would cost more time than the loop could use meanwhile.
+// quickFlush is the duration below which a flush counts as quick. After a quick flush, the node's main loop performs
+// the next flush itself. Handing it to the flusher goroutine and back would cost more time than the loop could use
+// meanwhile.
 const quickFlush = 500 * time.Microsecond
 
 // flusher syncs the log in a goroutine of its own, one flush at a time.
@@ -42,7 +43,7 @@ func (f *flusher) sync(log Entries) error {
 func (n *Node) beginFlush() error {
 	n.spans.BeginFlush()
 	switch {
-	case n.o.Async: // Entries count as flushed in the page cache, and upkeep syncs them later.
+	case n.o.Async: // Entries count as flushed once they are in the page cache. Node.upkeep syncs them later.
 		n.spans.SkipFlush()
 		n.core.Flushed()
 	case len(n.Soft().Record.Members) == 1: // Without followers, no replication can overlap with the flush.
@@ -68,7 +69,7 @@ func (n *Node) endFlush(err error) error {
 }
 
 // afterFlush handles the flusher's result. It sends the acknowledgements and publishes the commits that were waiting
-// for the flush, before the next round writes more entries.
+// for the flush, before the loop takes new inputs and writes more entries.
 func (n *Node) afterFlush(ctx context.Context, result error) error {
 	if err := n.endFlush(result); err != nil {
 		return err

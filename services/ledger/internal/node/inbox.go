@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// batch holds the inputs of one round.
+// batch holds the messages and calls that the node's loop takes from the inbox at once, and handles together.
 type batch struct {
 	// control holds all messages except Appends.
 	control []raft.Message
@@ -82,8 +82,9 @@ func (b *inbox) call(c *call) error {
 
 // take moves the queued inputs into used, and reuses the slices of used for the next batch.
 //
-// During a flush, Appends stay in the inbox. Their entries would have to wait for the next flush anyway. Writing them
-// after the flush also lets that write record on disk that all earlier entries are durable (see package entrylog).
+// During a flush, Appends stay in the inbox. Their entries would have to wait for the next flush anyway. There is a
+// second reason: a write that begins after the flush can record on disk that all earlier entries are durable (see
+// package entrylog).
 func (b *inbox) take(used *batch, flushing bool) {
 	clear(used.control)
 	clear(used.pushes)

@@ -19,8 +19,9 @@ var (
 	ErrChangeUnknown = errdefs.New(errdefs.Unknown, "CHANGE_UNKNOWN", "it is not known whether the members have changed").
 				WithRemedy("see `tandemctl ledger member list`")
 	// ErrNotEmpty means that the node cannot be added to a group, because it has already been a member of one.
-	ErrNotEmpty = errdefs.New(errdefs.FailedPrecondition, "NOT_EMPTY", "the node has taken part in a group already").
-			WithRemedy("move the node's data folder aside, " +
+	ErrNotEmpty = errdefs.New(errdefs.FailedPrecondition, "NOT_EMPTY",
+		"the node is not empty: it has already been a member of a ledger group").
+		WithRemedy("move the node's data folder aside, " +
 			"and start the node with an empty folder and without a bootstrap")
 )
 
@@ -42,8 +43,8 @@ var changeErrors = map[error]*errdefs.Error{
 	consensus.ErrTooMany: errdefs.New(errdefs.FailedPrecondition, "TOO_MANY_MEMBERS",
 		"a group can have at most 15 members, and their list must fit into one data file of the log"),
 	consensus.ErrNoMajority: errdefs.New(errdefs.FailedPrecondition, "NO_MAJORITY",
-		"after the change, no majority of the voters could store entries").
-		WithRemedy("first repair or remove the members that are down, full or behind; " +
+		"the change would leave too few working voters to form a majority").
+		WithRemedy("first repair or remove the members that are down, have a full disk, or lag behind; " +
 			"see `tandemctl ledger member list`"),
 }
 
@@ -74,8 +75,8 @@ func (n *Node) ChangeMembers(ctx context.Context, ch consensus.Change) (*raft.Re
 	return record, nil
 }
 
-// Enlist prepares an empty node for being added to a group, and returns the node's key. The key is durable when Enlist
-// returns.
+// Enlist prepares an empty node for being added to a group. It returns the node's key, a random number that sets the
+// node apart from earlier members with the same id. The key is durable when Enlist returns.
 func (n *Node) Enlist(ctx context.Context, group raft.Identity, g raft.Generation) (raft.Key, error) {
 	c := n.newCall(callEnlist)
 	c.hard.Group, c.hard.Generation = group, g
@@ -86,7 +87,7 @@ func (n *Node) Enlist(ctx context.Context, group raft.Identity, g raft.Generatio
 	return c.hard.Key, nil
 }
 
-// change serves CheckChange and ChangeMembers within the loop.
+// change is the part of CheckChange and ChangeMembers that runs on the goroutine that owns the core.
 func (n *Node) change(now raft.Ticks, c *call) error {
 	err := n.core.CheckChange(now, c.change)
 	if err == nil && c.kind == callChange {
@@ -108,7 +109,7 @@ func (n *Node) change(now raft.Ticks, c *call) error {
 	return err
 }
 
-// enlist serves Enlist within the loop.
+// enlist is the part of Enlist that runs on the goroutine that owns the core.
 func (n *Node) enlist(now raft.Ticks, c *call) error {
 	var ok bool
 	if c.hard, ok = n.core.Enlisted(c.hard.Group, c.hard.Generation); !ok {

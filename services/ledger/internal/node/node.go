@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// checkpointInterval is the shortest time between two periodic checkpoints of the log.
+	// checkpointInterval is the shortest time between two periodic checkpoints, which record on disk how far the log is
+	// complete and committed.
 	checkpointInterval = 3 * time.Second
 	// readTimeout limits how long a read waits for the leader's confirmation and for the entries that it must see.
 	readTimeout = 5 * time.Second
@@ -56,7 +57,8 @@ type Entries interface {
 	NoteCommitted(i raft.Index)
 }
 
-// Log stores the hard state and the entries, and measures batches for pushes. Package entrylog implements it.
+// Log stores the hard state and the entries, and tells the leader how many entries fit into an Append. Package entrylog
+// implements it.
 type Log interface {
 	Promises
 	Entries
@@ -95,7 +97,7 @@ type Options struct {
 	MaxMessages int
 	// MaxPushBytes limits the total size of the entries in the queued Appends. The default is 16 MiB.
 	MaxPushBytes int64
-	// MaxCalls is the most calls that may wait for the next round. The default is 16,384.
+	// MaxCalls is the most calls, such as Propose and Read, that may wait in the inbox. The default is 16,384.
 	MaxCalls int
 	Log      *slog.Logger
 	// Tracer creates spans for appends, for elections and for followers that return after an outage. If it is nil, the
@@ -141,7 +143,8 @@ type Node struct {
 	noRoom atomic.Uint64
 	// transferred counts the leaderships that were handed over because the disk was full.
 	transferred atomic.Uint64
-	// broken passes the error that has ended upkeep to the loop. Its capacity is 1.
+	// broken tells the loop that a periodic sync or checkpoint has failed (see upkeep), which stops the node. Its
+	// capacity is 1.
 	broken  chan error
 	flusher flusher
 	purges  purges
@@ -153,7 +156,7 @@ type Node struct {
 	reads pendingReads
 	// transfer is the call that is waiting for a leadership transfer to end, or nil.
 	transfer *call
-	// unsaved is the number of entries for which space is reserved in this round, and which are not written yet.
+	// unsaved is the number of entries for which disk space is reserved, and which are not written yet.
 	unsaved int
 	// bytes is the total size of the unsaved entries.
 	bytes int64
@@ -166,8 +169,8 @@ type Node struct {
 // epoch is one period in which this node is the leader.
 type epoch struct {
 	term raft.Term
-	// mark is the commit index that the proposals of this leadership wait for. It is closed when the leadership ends,
-	// and is nil while the node does not lead.
+	// mark is a watermark of the commit index, on which the proposals of this leadership wait. It is closed when the
+	// leadership ends, which fails the proposals that still wait. It is nil while the node does not lead.
 	mark *watermark.Mark
 }
 
@@ -195,17 +198,18 @@ func New(o Options, start consensus.Start, log Log, net Transport) (*Node, error
 	return n, nil
 }
 
-// Committed returns the watermark of this node's commit index. The watermark is closed when the node stops.
+// Committed returns this node's commit index as a watermark, with which a caller can wait for the commit of an index.
+// The watermark is closed when the node stops.
 func (n *Node) Committed() *watermark.Mark { return n.committed }
 
-// Soft returns the node's soft state, such as its role, term and leader, as of the last round.
+// Soft returns the node's soft state, such as its role, term and leader, as the node's loop has last published it.
 func (n *Node) Soft() consensus.SoftState { return *n.soft.Load() }
 
 // HandedOver counts the leaderships that this node gave away because its disk was full.
 func (n *Node) HandedOver() uint64 { return n.transferred.Load() }
 
 // Deliver queues a message from a peer, and returns false if the message was dropped. The node takes ownership of the
-// message's entries. Their payloads must include the header, which the log fills in.
+// message's entries. Each payload must begin with room for the entry's header, which the log fills in.
 func (n *Node) Deliver(m raft.Message) bool {
 	n.spans.Stamp(&m)
 	return n.in.deliver(&m)

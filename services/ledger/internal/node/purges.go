@@ -11,14 +11,15 @@ import (
 // purges is the state that the loop shares with the goroutine that purges the log. Neither waits for the other's work.
 type purges struct {
 	mu sync.Mutex
-	// allowed is the core's Purgeable as of the last round. RaiseFloor may have raised its Floor since then.
+	// allowed says how far the log may be purged. The loop copies it from the core after each batch of inputs.
+	// RaiseFloor may have raised its Floor since then.
 	allowed consensus.Purgeable
 	// noSpace is true while the node refuses entries because the disk is full.
 	noSpace bool
 }
 
-// Purgeable returns how far the log may be purged. While the disk is full, it does not ask to keep entries for
-// followers that are behind.
+// Purgeable returns how far the log may be purged. Normally the result asks the caller to keep the entries that lagging
+// followers still need (Copied). While the disk is full it does not, because freeing space is more urgent.
 func (n *Node) Purgeable() consensus.Purgeable {
 	n.purges.mu.Lock()
 	defer n.purges.mu.Unlock()
@@ -36,7 +37,8 @@ func (n *Node) RaiseFloor(i raft.Index) {
 	n.purges.allowed.Floor = max(n.purges.allowed.Floor, i)
 }
 
-// learnPurges tells the core about the purges and the new purge floor since the last round.
+// learnPurges tells the core what other goroutines have done since the last call: which entries they have purged from
+// the log, and up to which index an operator has ordered a purge.
 func (n *Node) learnPurges(now raft.Ticks) error {
 	n.core.RaiseFloor(n.Purgeable().Floor)
 	last := n.log.First() - 1

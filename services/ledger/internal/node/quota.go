@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// burstsPerSecond sets the burst of the quota to a tenth of a second's bytes, so that a leader that was busy with its
-// disk can make up for the lost time.
+// burstsPerSecond sets the burst of the rate limit to the bytes of a tenth of a second. A leader that was busy with its
+// disk can then make up for the lost time.
 const burstsPerSecond = 10
 
 // PushQuota returns a function for push.Limits.NewQuota that limits each follower to the given rate. For the rate 0 it

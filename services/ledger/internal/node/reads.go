@@ -2,10 +2,10 @@ package node
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// pendingReads holds the reads whose index the core has not confirmed yet. All reads of one round form a readGroup, and
-// share one call of the core's Read.
+// pendingReads holds the reads whose index the core has not confirmed yet. The reads that the node's loop takes from
+// the inbox at the same time form a readGroup, and share one call of the core's Read.
 type pendingReads struct {
-	// last is the id of the latest group.
+	// last is the id of the latest readGroup.
 	last    uint64
 	waiting map[uint64]*readGroup
 }
@@ -15,7 +15,8 @@ type readGroup struct {
 	calls []*call
 }
 
-// read asks the core for a confirmed index for all reads of the round.
+// read starts the linearizable reads in calls, which were taken from the inbox together. It asks the core once for the
+// commit index that all of them must wait for. The core's answer arrives later, in confirmed.
 func (n *Node) read(now raft.Ticks, calls []*call) {
 	n.reads.last++
 	if r := n.core.Read(now, n.reads.last); r != raft.OK {
@@ -28,7 +29,8 @@ func (n *Node) read(now raft.Ticks, calls []*call) {
 	n.reads.waiting[n.reads.last] = &readGroup{at: now, calls: calls}
 }
 
-// confirmed answers the reads of the group id with the core's result.
+// confirmed passes the core's result to the reads of the readGroup with the given id. The result is the index that they
+// must wait for, or the reason why the core has refused them.
 func (n *Node) confirmed(id uint64, index raft.Index, why raft.Reason) {
 	g := n.reads.waiting[id]
 	if g == nil {

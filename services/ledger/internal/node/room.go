@@ -13,11 +13,13 @@ const (
 	// leastRoom is the free space, in bytes, below which a node reports a full disk and declines to become leader in a
 	// transfer.
 	leastRoom = 4 << 10
-	// mostDoublings limits how often the pause between two attempts to hand over is doubled, starting at RetryFull.
+	// mostDoublings limits how often the pause between two attempts to transfer leadership because of a full disk is
+	// doubled. The first pause is Options.RetryFull.
 	mostDoublings = 6
 )
 
-// room tracks whether the disk is full, and a leader's attempts to hand over because of that. Only the loop uses it.
+// room tracks whether the disk is full, and a leader's attempts to transfer leadership to another member because of
+// that. Only the loop uses it.
 type room struct {
 	// why is the error of the last failed reservation. It is nil while the disk is considered to have room.
 	why error
@@ -34,7 +36,8 @@ type room struct {
 	next raft.Ticks
 }
 
-// reserve reserves disk space for entries, in addition to the space that this round has already reserved.
+// reserve reserves disk space for entries, in addition to the space for the entries that were accepted earlier and are
+// not written yet.
 func (n *Node) reserve(entries int, bytes int64) error {
 	if entries == 0 {
 		return nil
@@ -70,8 +73,9 @@ func (n *Node) lookAgain() error {
 	return n.room.why
 }
 
-// lacksRoom reports whether this node would drop the next entries for lack of space. Before the first commit it makes
-// no new reservation, because that would create a file in an empty log.
+// lacksRoom reports whether this node would drop the next entries for lack of space. It normally finds out by reserving
+// some space. Before the first commit it only repeats a reservation that has failed, because a new one would create a
+// file in an empty log.
 func (n *Node) lacksRoom() bool {
 	if n.committed.Load() == int64(raft.NoIndex) {
 		return n.lookAgain() != nil

@@ -39,7 +39,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) loop(ctx context.Context) error {
 	tick := time.NewTicker(n.o.TickInterval)
 	defer tick.Stop()
-	var delayed <-chan time.Time // It is nil unless the core has postponed a push.
+	var delayed <-chan time.Time // It is nil unless the core has postponed a message to a follower.
 	for {
 		var err error
 		select {
@@ -68,8 +68,9 @@ func (n *Node) loop(ctx context.Context) error {
 	}
 }
 
-// turn runs one round. It takes all inputs from the inbox, then reads the clock, passes the inputs to the core, and
-// carries out the resulting work. Leases require that the clock is read after the inputs have arrived.
+// turn runs one round, which is one iteration of the node's loop. It takes all inputs from the inbox, then reads the
+// clock, passes the inputs to the core, and carries out the resulting work. Leases require that the clock is read after
+// the inputs have arrived.
 func (n *Node) turn(ctx context.Context) error {
 	n.in.take(&n.round, n.flusher.running)
 	now := n.o.Now()
@@ -140,7 +141,7 @@ func (n *Node) work(ctx context.Context) error {
 			}
 		}
 		if empty {
-			n.sharePurgeable() // The limits of purges also depend on the time, so refresh them even now.
+			n.sharePurgeable() // How far the log may be purged can change with time alone, even without work.
 			return nil
 		}
 	}
@@ -212,7 +213,7 @@ func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 	return nil
 }
 
-// store runs a disk operation like retryWhileFull, and records each attempt in the traces.
+// store runs the disk operation f, and repeats it while the disk is full. It records each attempt in the traces.
 func (n *Node) store(ctx context.Context, step spans.DiskStep, r *consensus.Ready, f func() error) error {
 	return n.retryWhileFull(ctx, func() error { return n.spans.Disk(step, r, f) })
 }
@@ -253,7 +254,9 @@ func (n *Node) publish(r *consensus.Ready) {
 		n.log.NoteCommitted(r.Committed) // Record the commit index before any caller can learn of it.
 	}
 	n.sharePurgeable()
-	// Advance this mark before the epoch's mark, because a caller that wakes up there may read Committed at once.
+	// Two watermarks carry the commit index: n.committed for all callers, and n.epoch.mark for the callers that wait
+	// for their own proposals. Advance n.committed first, because a caller whose proposal is committed may read
+	// Node.Committed at once, and must find its entries covered.
 	n.committed.Advance(int64(r.Committed))
 	if n.epoch.mark != nil {
 		n.epoch.mark.Advance(int64(r.Committed))
@@ -271,9 +274,9 @@ func (n *Node) publish(r *consensus.Ready) {
 	}
 }
 
-// changed publishes a new soft state. It begins and ends epochs, completes a waiting transfer, and logs the change.
-// When an epoch ends, its waiting proposals fail with an unknown outcome, because another leader's entries may be
-// committed at their indexes.
+// changed publishes a new soft state, completes a waiting leadership transfer, and logs the change. It also notes when
+// this node's leadership (its epoch) begins or ends. When the leadership ends, the waiting proposals fail with an
+// unknown outcome, because another leader's entries may be committed at their indexes.
 func (n *Node) changed(s consensus.SoftState, committed raft.Index) {
 	old := n.Soft()
 	n.soft.Store(&s)
@@ -313,8 +316,8 @@ func (n *Node) endEpoch(err error) {
 	n.epoch = epoch{}
 }
 
-// inEpoch returns the watermark that a new entry of the given term must wait for. It begins the epoch of that term if
-// necessary.
+// inEpoch returns the watermark on which a caller waits for the commit of an entry that this node has appended as the
+// leader of term. Each leadership (epoch) has its own watermark, and inEpoch creates it if necessary.
 func (n *Node) inEpoch(term raft.Term) *watermark.Mark {
 	if n.epoch.mark == nil || n.epoch.term != term {
 		n.endEpoch(notLeader(""))

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// serve hands the calls of a round to the core, and sets each one to nil in the slice. It leaves the calls for the
-// status, which report answers at the end of the round.
+// serve hands the calls that were taken from the inbox to the core, and sets each one to nil in the slice. It leaves
+// the calls of Status in the slice, because report answers them after the resulting writes.
 func (n *Node) serve(now raft.Ticks, calls []*call) error {
 	var reads []*call
 	for i, c := range calls {
@@ -67,8 +67,8 @@ func (n *Node) serveOne(now raft.Ticks, c *call) {
 	}
 }
 
-// report answers the calls for the status. It runs at the end of a round, because before that the core may have terms,
-// votes and entries that are not saved yet.
+// report answers the calls for the status. It runs after the loop has carried out the core's pending work, because
+// before that the core may have terms, votes and entries that are not saved yet.
 func (n *Node) report(calls []*call) {
 	for i, c := range calls {
 		if c != nil {
@@ -82,10 +82,11 @@ func (n *Node) report(calls []*call) {
 func (n *Node) propose(now raft.Ticks, c *call) error {
 	s := n.Soft()
 	switch {
-	case s.Role != consensus.Leader: // Refuse before reserve can create a file for entries that go elsewhere.
+	case s.Role != consensus.Leader: // Check this first, because reserving disk space below may create a file.
 		return notLeader(s.Leader)
 	case c.term != raft.NoTerm && c.term != s.Term:
-		// The last round's term is recent enough, because one round cannot both end a leadership and begin another.
+		// s was published before the current batch of inputs, but its term is recent enough for this check. One batch
+		// cannot both end a leadership and begin another, so if the core still leads, it leads in s.Term.
 		return notLeader("")
 	case n.room.handing:
 		return ErrTransferring

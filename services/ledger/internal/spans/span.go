@@ -46,7 +46,8 @@ var (
 	errNoProgress     = errdefs.New(errdefs.Unavailable, "NO_PROGRESS", "the follower takes no entries")
 	errNotLeader      = errdefs.New(errdefs.FailedPrecondition, "NOT_LEADER", "this node has lost its leadership")
 	errElectionLost   = errdefs.New(errdefs.Aborted, "ELECTION_LOST", "another member leads the group")
-	errTransferFailed = errdefs.New(errdefs.Aborted, "TAKE_LEADERSHIP_FAILED", "the target did not take over in time")
+	errTransferFailed = errdefs.New(errdefs.Aborted, "TAKE_LEADERSHIP_FAILED",
+		"the chosen member did not become the leader in time")
 )
 
 // maxLinks bounds the links of one span.
