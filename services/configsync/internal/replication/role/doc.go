@@ -8,13 +8,17 @@
 //	 follows    storage: no master, or silent      ◀──── the epoch ends: changes wait or are refused,
 //	 (syncer)                                            buffered commits are saved, then the node follows
 //
+// The diagram shows the three states of the node. Each arrow is a change of the state, labelled with its cause. An
+// epoch is the period of one master, and later epochs have higher numbers.
+//
 // A new master accepts no change until it has completed these steps:
 //
 //  1. It polls each peer. It adopts a peer's table of topics or of consumer groups if that table is newer, and fetches
 //     the offsets that differ.
-//  2. It merges its own offsets with the fetched ones. The offsets of each table are valid only up to the point where
-//     the commit log of that table's epoch diverges from the present log (see package epochs). The messages after that
-//     point have been replaced, so consumers must still read them.
+//  2. It merges its own consumer offsets with the fetched ones. A table of offsets may date from an earlier epoch,
+//     whose last messages were truncated from the commit log. Other messages now have those positions, and consumers
+//     must still read them. So such offsets are valid only up to the point where the two logs diverge (see package
+//     epochs).
 //  3. It marks all tables with its epoch. Nodes that have copied these tables then refuse masters of lower epochs.
 //
 // In step 1, the node waits for its peers for up to TakeoverWait, and only briefly for peers that probes have shown to
@@ -26,8 +30,8 @@
 //     (see behind.go). Package replica explains why this keeps every confirmed change.
 //
 // The poll tells the peer the new epoch. The peer answers only when nothing from a lower epoch can change its tables
-// any more: neither a client's change, nor a transfer from a master, nor another takeover. So the answer contains
-// everything that the new master needs from that peer.
+// any more: neither a client's change, nor a transfer from a master, nor the peer's own attempt to become master. So
+// the answer contains everything that the new master needs from that peer.
 //
 // The peer saves the epoch before it answers (see package epochfile). Otherwise it could forget the epoch in a restart.
 // If its storage were still the master of a lower epoch, the peer would then accept changes of topics and consumer

@@ -24,19 +24,24 @@ type session struct {
 	syncer     *Syncer
 	masterAddr string
 	client     configsyncv1.ConfigSyncServiceClient
-	// roundWanted starts a round before the next interval is over.
+	// roundWanted makes the next comparison of all tables with the master (a round) start at once, instead of after
+	// RoundInterval.
 	roundWanted syncx.Wakeup
 	cancel      context.CancelCauseFunc
-	// epochHistory is the epoch history of the master's log. It is nil if the master has no storage.
+	// epochHistory lists the epochs of the master's commit log. An epoch is the period of one master. It is nil if the
+	// master has no storage.
 	epochHistory epochs.History
 	// isListedByMaster is true if the master lists this node among its peers. The master then fetches the offsets that
 	// are higher on this node than in its own tables.
 	isListedByMaster bool
-	// waitsForStorage is true while a transfer of consumer offsets waits until the local storage has the messages that
-	// the offsets refer to.
+	// waitsForStorage is true while consumer offsets that the master has sent are not applied yet, because the local
+	// storage has not received the messages that they refer to.
 	waitsForStorage atomic.Bool
-	// offsetsMayWaitForLog is true once transfers of consumer offsets are subject to that wait. From then on, rounds
-	// leave their changes to the Watch stream, which delivers them in order.
+	// offsetsMayWaitForLog is true once this session has begun to apply consumer offsets only after the local storage
+	// has the messages that they refer to. From then on, the periodic rounds do not fetch changed consumer offsets. A
+	// round would get the newest offsets, which have to wait the longest, and would hold up older offsets that could be
+	// applied already. The Watch stream delivers the same changes oldest first, so each waits only for its own
+	// messages.
 	offsetsMayWaitForLog atomic.Bool
 }
 
@@ -85,7 +90,7 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 		full = gap || errors.Is(err, table.ErrOtherContent)
 		if gap && took {
 			full = false
-			continue // A round has updated the table first. Watch again from the current local version.
+			continue // The periodic comparison has updated the table first. Watch again from the new version.
 		}
 		st.RecordFailure(err)
 		if !pause.Wait(ctx) {
@@ -121,7 +126,8 @@ func (se *session) watchTable(ctx context.Context, k entry.Kind, full bool) (too
 	}
 }
 
-// runRounds runs a round about once in each RoundInterval, and whenever roundWanted is signalled.
+// runRounds compares all tables with the master's tables about once in each RoundInterval, and whenever roundWanted is
+// signalled.
 func (se *session) runRounds(ctx context.Context) {
 	for {
 		d := se.syncer.opts.RoundInterval
@@ -185,8 +191,8 @@ func (se *session) runRound(ctx context.Context) error {
 	return nil
 }
 
-// syncTable brings one table up to date. c is the master's verdict on the table, from a Check that was sent at the time
-// asked.
+// syncTable brings one table up to date. c is the master's answer to a Check call, and says how the local table differs
+// from the master's table. asked is when that call was sent.
 func (se *session) syncTable(
 	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
 ) error {
@@ -205,7 +211,8 @@ func (se *session) syncTable(
 		case !k.IsOffsetTable():
 			err = table.ErrOtherContent.With("kind", k)
 		case st.recordMismatch(own.Version(), own.ContentHash()):
-			// An earlier round saw the same difference, so the local offsets are ahead. The master fetches them.
+			// An earlier round has found the same difference, and has merged the master's offsets. A merge keeps the
+			// higher offset, so what still differs is higher on this node. The master fetches those offsets itself.
 			st.RecordSuccess(ResultUnchanged)
 		default:
 			err = se.fetchAndMerge(ctx, k, nil)
