@@ -6,8 +6,12 @@
 //	  [ record | record | half.. ] -- per message ---> ---- per stretch ---> queues ~> Dispatched
 //	                    ^ stops here until Readable passes the record's end
 //
-// The Dispatcher does not read beyond Readable, except in Finish. It dispatches a record only when the whole record
-// lies below Readable, because a replication frame can end in the middle of a record.
+// In the diagram, an arrow ~> leads to a watermark, which is a rising offset that goroutines can wait for. The
+// Dispatcher passes each message to the queues with Gather, and makes a series of messages visible with Commit. The
+// watermark Dispatched then says how far the queues cover the log.
+//
+// The Dispatcher does not read beyond Readable, except in Finish, which runs at shutdown. It dispatches a record only
+// when the whole record lies below Readable, because a replication frame can end in the middle of a record.
 //
 // An entry of a consume queue is called a unit. Units are built by RocketMQ's rules:
 //
@@ -27,10 +31,11 @@
 //
 // If the disk is full, Run waits for space. Any other error of the queues ends Run.
 //
-// Puts need the queues, so a start and a truncation wait until the queues are up to date. They do not wait for any
-// Index. Each Index has a Feed, which follows the Dispatched watermark from the point that the index has reached. The
-// Feed also truncates the index, drops old data and retries in the background. Readers use Feed.Read, which never shows
-// them an index that is behind or wrong. To add an index, write a subpackage and register it with Dispatcher.Add.
+// A new message gets its queue offset from the queues. So after a start or a truncation, the node waits until the
+// queues are up to date. They do not wait for any Index. Each Index has a Feed, which passes the records up to the
+// Dispatched watermark to the index, as the line below shows. The Feed also truncates the index, drops old data and
+// retries in the background. Readers use Feed.Read, which never shows them an index that is behind or wrong. To add an
+// index, write a subpackage and register it with Dispatcher.Add.
 //
 //	Dispatched ~> Feed -- Add, per record; Commit, per MiB or 20 ms; Flush, every 30 s --> Index
 //

@@ -26,7 +26,7 @@ import (
 const maxPending = 256
 
 // Source is the commit log that a master streams to its slaves. Its methods must be safe for concurrent use. If it also
-// implements link.FileSource, the master uses sendfile for the slaves that were granted large frames.
+// implements link.FileSource, the master uses sendfile for the slaves with which it has agreed on large frames.
 type Source interface {
 	link.Source
 	// Written returns the watermark of the log's end. The watermark is closed when the log is truncated.
@@ -45,19 +45,22 @@ type MasterOptions struct {
 	// Housekeeping is how long a slave may be silent before its connection is closed (haHousekeepingInterval). The
 	// default is 20 s. It also applies before the first report, which a RocketMQ 4.9 slave sends only after 5 to 6 s.
 	Housekeeping time.Duration
-	// BatchSize is the largest frame body for RocketMQ's slaves, and for Tandem's slaves that were not granted larger
+	// BatchSize is the largest frame body for RocketMQ's slaves, and for Tandem's slaves that have not asked for larger
 	// frames (haTransferBatchSize). The default is 32 KiB.
 	BatchSize int
-	// MaxFrame is the largest frame body that a Tandem slave can be granted. The default is 256 KiB.
+	// MaxFrame is the largest frame body that a Tandem slave can ask for. The default is 256 KiB.
 	MaxFrame int
-	// MaxSlaves limits the sum of sessions and unused grants. The default is 16, and the maximum is 64.
+	// MaxSlaves limits the number of slaves. It counts the connected slaves, and the slaves that have been granted a
+	// token for connecting and have not used it yet. The default is 16, and the maximum is 64.
 	MaxSlaves int
-	// LegacySlaves lets RocketMQ's own slaves connect, without a token, while the master accepts writes.
+	// LegacySlaves lets RocketMQ's own slaves connect while the master accepts writes. Unlike Tandem's slaves, they
+	// present no token.
 	LegacySlaves bool
 	// LegacyPeers lists the addresses from which RocketMQ's slaves may connect. If it is empty, all are allowed. All
 	// connections from one address count as one slave.
 	LegacyPeers []netip.Addr
-	// LegacyOutside keeps the reports of RocketMQ's slaves from confirming puts.
+	// LegacyOutside is true if RocketMQ's slaves only copy the log, and do not count towards the slaves that must
+	// confirm a put.
 	LegacyOutside bool
 	// StartFromLast makes a RocketMQ slave with an empty log start at the newest file, as a RocketMQ master does.
 	// Otherwise it starts at the first file.
@@ -91,8 +94,8 @@ func (o MasterOptions) withDefaults() MasterOptions {
 }
 
 // Master streams the commit log to slaves, and counts their reports. It corresponds to the server side of RocketMQ's
-// HAService. A Tandem slave first obtains a grant through the gRPC call Follow, and then connects with the grant's
-// token. All methods are safe for concurrent use.
+// HAService. A Tandem slave first calls Follow over gRPC to get a grant, which is the permission for one connection. It
+// then connects with the grant's token. All methods are safe for concurrent use.
 type Master struct {
 	o       MasterOptions
 	src     Source
@@ -108,14 +111,14 @@ type Master struct {
 	open     bool
 	stopped  bool
 	sessions map[*session]struct{}
-	// grants holds the grants whose tokens have not been used yet.
+	// grants holds the permissions to connect that slaves have been given and have not used yet, by their tokens.
 	grants map[wire.Token]*grant
 	// offline holds the last status of the slaves that have disconnected, for at most maxOffline slaves.
 	offline map[acks.Key]SlaveStatus
 }
 
-// NewMaster creates a Master, whose slaves confirm nothing until Open is called. It uses src only for sessions, and to
-// compute how far slaves are behind.
+// NewMaster creates a Master. The reports of its slaves confirm no put until Open is called. The Master uses src only
+// to serve slaves, and to compute how far they are behind.
 func NewMaster(o MasterOptions, src Source) *Master {
 	o = o.withDefaults()
 	m := &Master{
@@ -182,8 +185,8 @@ func (m *Master) accept(ctx context.Context, ln net.Listener, wg *sync.WaitGroup
 	}
 }
 
-// housekeep runs the periodic checks until ctx ends. It updates which slaves are in sync, expires unused grants, and
-// reports stalled slaves.
+// housekeep runs the periodic checks until ctx ends. It updates which slaves are in sync, expires the tokens that no
+// slave has connected with in time, and reports stalled slaves.
 func (m *Master) housekeep(ctx context.Context) {
 	ticker := time.NewTicker(max(m.o.Housekeeping/20, time.Millisecond))
 	defer ticker.Stop()
@@ -200,9 +203,9 @@ func (m *Master) housekeep(ctx context.Context) {
 	}
 }
 
-// Open begins an epoch in which this node accepts writes as the master. ownStart is the offset at which the epoch
-// begins, and reports below it confirm nothing. Open closes the watermarks of the previous epoch, so callers must get
-// new ones from Acked. From now on RocketMQ's slaves are served, if the options allow them.
+// Open begins an epoch, a period in which this node accepts writes as the master. ownStart is the log offset at which
+// the epoch begins. A slave's report of a lower offset confirms no put. Open closes the watermarks of the previous
+// epoch, so callers must get new ones from Acked. From now on RocketMQ's slaves are served, if the options allow them.
 func (m *Master) Open(ownStart int64) {
 	m.acks.Open(ownStart)
 	m.mu.Lock()
@@ -210,9 +213,12 @@ func (m *Master) Open(ownStart int64) {
 	m.mu.Unlock()
 }
 
-// Shut ends the epoch, closes all sessions and invalidates all tokens. Callers that wait on a watermark of Acked get
-// reason as their error. When Shut returns, no session uses the Source any more. Slaves with later grants are served,
-// but confirm nothing until the next Open.
+// Shut ends this node's period as the master (its epoch). It closes all sessions with slaves, and invalidates the
+// tokens that slaves were granted for connecting. Callers that wait on a watermark of Acked get reason as their error.
+// When Shut returns, no session uses the Source any more.
+//
+// The listener stays open, because other nodes may still need to copy this node's log. A slave that is granted a token
+// after Shut can connect and receives the log, but its reports confirm no put until the next Open.
 func (m *Master) Shut(reason error) {
 	if reason == nil {
 		reason = acks.ErrNotWritable
@@ -225,7 +231,8 @@ func (m *Master) Shut(reason error) {
 	finish(ended, reason)
 }
 
-// Revoke closes the sessions of one node and invalidates its grants. It returns when the sessions have ended.
+// Revoke closes the sessions of one slave, and invalidates the tokens with which it could still connect. It returns
+// when the sessions have ended.
 func (m *Master) Revoke(nodeID int64, reason error) {
 	if reason == nil {
 		reason = ErrRevoked
@@ -237,8 +244,8 @@ func (m *Master) Revoke(nodeID int64, reason error) {
 	finish(ended, reason)
 }
 
-// drop deletes the selected grants, and stops counting the reports of the selected sessions. It returns these sessions,
-// which the caller must end. The caller must hold m.mu.
+// drop invalidates the unused tokens that the function grants selects, and stops counting the reports of the sessions
+// that the function which selects. It returns these sessions, which the caller must end. The caller must hold m.mu.
 func (m *Master) drop(which func(*session) bool, grants func(*grant) bool) []*session {
 	for token, g := range m.grants {
 		if grants(g) {
@@ -266,8 +273,8 @@ func finish(sessions []*session, reason error) {
 }
 
 // Acked returns the watermark of the offset that k different slaves have confirmed. k must be at least 1. The watermark
-// belongs to the current epoch: Shut and the next Open close it, and outside an epoch it is already closed. If k
-// exceeds the possible number of slaves, the watermark never advances.
+// is valid for the current period as the master: Shut and the next Open close it, and between Shut and Open it is
+// already closed. If k exceeds the possible number of slaves, the watermark never advances.
 func (m *Master) Acked(k int) *watermark.Mark { return m.acks.Acked(k) }
 
 // InSync returns the number of slaves that send reports and are less than FallBehindMax behind.
@@ -283,8 +290,8 @@ func (m *Master) SlavesAt(offset int64) (confirmed, behind []string) { return m.
 // CountAt returns how many slaves have confirmed the log up to offset, and how many of them had flushed it first.
 func (m *Master) CountAt(offset int64) (acked, flushed int) { return m.acks.CountAt(offset) }
 
-// Pair returns the view of the confirmations for a group of two nodes with a witness. In such a group, the master may
-// confirm puts alone while its slave is away.
+// Pair returns the slaves' confirmations as they count in a pair: a master, one slave, and a witness that votes but has
+// no log. The master of a pair may confirm puts alone while its slave is away.
 func (m *Master) Pair() acks.Pair { return acks.Pair{Tracker: m.acks} }
 
 // invalid returns the error for an argument whose value breaks a rule.

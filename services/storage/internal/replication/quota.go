@@ -22,7 +22,8 @@ const (
 	longestHold = 50 * time.Millisecond
 	// confirmPatience is how long the other slaves may take to confirm the log before the quota is lifted.
 	confirmPatience = 500 * time.Millisecond
-	// demandLife is how long the quota takes into account that a put has asked for a certain number of slaves.
+	// demandLife is how long the master remembers that a put has asked for a certain number of slaves. During that
+	// time, the quota does not slow down a slave that is needed to reach that number.
 	demandLife = 10 * time.Second
 )
 
@@ -41,8 +42,8 @@ type Quota struct {
 // demand remembers how many slaves recent puts have asked for.
 type demand struct {
 	origin time.Time
-	// until[k] is the time until which a put's request for k slaves counts. It is stored as a time.Duration since
-	// origin.
+	// until[k] is the time until which the master remembers that a put has asked for k slaves. It is stored as a
+	// time.Duration since origin.
 	until [acks.MaxSlaves + 1]atomic.Int64
 }
 
@@ -75,8 +76,9 @@ type pacer struct {
 	limiter *rate.Limiter
 	// portion is the most bytes that are sent at once.
 	portion int64
-	// goal is the end of the log at the time goalAt. Both are renewed when the required slaves have confirmed the goal,
-	// so an old goalAt shows that confirmations have stalled.
+	// goal is the offset that the required slaves have to confirm next. It was the end of the log at the time goalAt.
+	// Once they have confirmed it, both fields get the current values, so an old goalAt shows that confirmations have
+	// stalled.
 	goal   int64
 	goalAt time.Time
 }
@@ -117,7 +119,8 @@ func (s *session) isNeeded(end int64) bool {
 }
 
 // sendWithinQuota sends a portion of the next n bytes, or waits a moment for the quota. As in RocketMQ, a slave whose
-// quota is used up gets an empty frame. That frame keeps the link alive, and lets the slave measure the wait.
+// quota is used up gets an empty frame. That frame keeps the link alive, and tells the slave that the following pause
+// is caused by the quota.
 func (s *session) sendWithinQuota(n int64) error {
 	limiter, from, now := s.pacer.limiter, s.out.Pos(), time.Now()
 	n = min(n, s.pacer.portion)

@@ -15,7 +15,7 @@ import (
 const maxBodies = 1024
 
 // upstream is a slave's connection to the node that it follows. The goroutine of receive reads the frames and appends
-// them to the log, and out writes the reports.
+// them to the log, and out reports to that node how much of the log this slave has.
 type upstream struct {
 	s    *Slave
 	conn net.Conn
@@ -35,11 +35,13 @@ type upstream struct {
 	bodies [][]byte
 	// queued is the total size of bodies.
 	queued int64
-	// lead is true if the slave must write byte 0 of the log itself before the first body, because a RocketMQ master
-	// was asked to start at offset 1. See StreamArgs.EmptyReport.
+	// lead is true if the slave must write byte 0 of the log itself before the first body. A RocketMQ master answers
+	// the offset 0 with its newest file only, so an empty slave that wants the whole log asks for offset 1. The missing
+	// byte is always 0. See StreamArgs.EmptyReport.
 	lead bool
 
-	// heldBack is StreamArgs.HeldBack. It may be nil.
+	// heldBack is called with the time that the slave has waited after an empty frame. The master sends such a frame
+	// when its rate limit holds data back, or when it has nothing to send. heldBack may be nil.
 	heldBack func(time.Duration)
 	// paused is true if the last frame was empty.
 	paused bool
@@ -90,7 +92,8 @@ func (u *upstream) receive() error {
 	}
 }
 
-// read waits for more bytes and reads them into buf. After an empty frame, it passes the waiting time to heldBack.
+// read waits for more bytes and reads them into buf. If the last frame was empty, the master may be holding data back
+// for its rate limit, so read passes the waiting time to heldBack.
 func (u *upstream) read() (int, error) {
 	if u.paused && u.heldBack != nil {
 		began := time.Now()
@@ -178,7 +181,7 @@ func (u *upstream) append() error {
 	return nil
 }
 
-// confirm sends reports in the background until the connection ends.
+// confirm reports to the followed node how much of the log this slave has, until the connection ends.
 func (u *upstream) confirm() {
 	if err := u.out.Run(); !errors.Is(err, link.ErrPeerClosed) {
 		u.end(err)

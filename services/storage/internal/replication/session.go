@@ -23,7 +23,7 @@ type session struct {
 	m    *Master
 	conn net.Conn
 	addr string
-	// legacy is true for a RocketMQ slave, which connects without a token.
+	// legacy is true if the slave is a RocketMQ broker rather than a Tandem node.
 	legacy bool
 	// secure is true if the connection uses TLS.
 	secure bool
@@ -51,7 +51,7 @@ type session struct {
 	err error
 }
 
-// attach initializes a session that admit has created, and binds it to its connection.
+// attach initializes a new session after the slave's handshake was accepted, and binds it to its connection.
 func (s *session) attach(m *Master, conn net.Conn) {
 	s.m, s.conn, s.wake = m, conn, link.NewNudge()
 	s.connectedAt = time.Now()
@@ -72,7 +72,7 @@ func (s *session) end(reason error) {
 	})
 }
 
-// serve runs a session that admit has registered, and unregisters it when it has ended.
+// serve runs a session until it ends, and then removes it from the Master's list of sessions.
 func (m *Master) serve(s *session) {
 	peer := s.conn.RemoteAddr().String()
 	m.log.Info("slave connected", "node", s.Key.Node, "peer", peer, "legacy", s.legacy, "tls", s.secure,
@@ -81,7 +81,8 @@ func (m *Master) serve(s *session) {
 	wg.Go(func() { s.end(s.read()) })
 	s.end(s.write())
 	wg.Wait()
-	// Leave under the lock, so that the status never lists a slave as in sync after it has stopped counting.
+	// Stop counting the slave's reports and remove its session under the same lock. Otherwise the status could list the
+	// slave as in sync although its reports no longer count.
 	m.mu.Lock()
 	m.acks.Leave(&s.Member)
 	delete(m.sessions, s)
@@ -140,8 +141,8 @@ func (s *session) check(b []byte) error {
 	return ErrBadReport.With("offset", off).With("sent", s.out.Sent()).With("why", badNames[why])
 }
 
-// report applies a valid report. A report below the previous one is believed, because it means that the slave has less
-// of the log than it had reported.
+// report applies a valid report. A report is the offset up to which the slave has the log. An offset below the previous
+// one is accepted too, because it means that the slave has less of the log than it had reported.
 func (s *session) report(off int64) {
 	if off < s.Ack() {
 		s.m.count.badReport[badWentBack].Add(1)
@@ -163,8 +164,9 @@ func (s *session) write() error {
 	return link.ErrBroken
 }
 
-// step sends the next bytes of the log, or waits if there is nothing to send. While the gatherer holds small frames
-// back, step sends only full frames. The remaining bytes then go out together once the slave has reported.
+// step sends the next bytes of the log, or waits if there is nothing to send. To avoid many small frames, s.gather may
+// ask it to wait for the slave's report on the previous small frame. During that wait, step sends only full frames. The
+// remaining bytes go out together once the slave has reported.
 func (s *session) step() error {
 	select {
 	case <-s.written.Done():
@@ -199,7 +201,8 @@ func (s *session) pause(free bool) error {
 	err := s.written.WaitUntil(s.wake, want, s.out.Last().Add(s.m.o.Heartbeat))
 	switch {
 	case err == nil, errors.Is(err, link.ErrNudged):
-		// Yield, so that the producers that the same report has woken can append first and share one frame.
+		// A slave's report wakes both this goroutine and the producers whose puts it confirms. Yield, so that these
+		// producers can append their next messages first, and the messages share one frame.
 		runtime.Gosched()
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):

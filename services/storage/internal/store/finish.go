@@ -35,8 +35,8 @@ func (s *Store) finish(ctx context.Context, p *Pending) error {
 	return nil
 }
 
-// OutlivedEpoch reports whether a finished put is unconfirmed and the master's epoch has ended since the append. The
-// message may then be truncated from the log.
+// OutlivedEpoch reports whether a finished put is unconfirmed, and this node's period as the master (its epoch) has
+// ended since the append. The message may then be truncated from the log.
 func (p *Pending) OutlivedEpoch() bool {
 	return p.Status != PutOK && p.Offset >= 0 &&
 		(p.acked != nil && p.acked.Err() != nil || p.flushed != nil && p.flushed.Err() != nil)
@@ -90,8 +90,8 @@ func (s *Store) setAckStatus(ctx context.Context, p *Pending, err error) error {
 	case ctx.Err() != nil && !errors.Is(err, context.DeadlineExceeded):
 		return ctx.Err()
 	default:
-		// The deadline has passed, or the epoch has ended. The message is in the local log, but it is not known which
-		// slaves have it.
+		// The deadline has passed, or this node is no longer the master. The message is in the local log, but it is not
+		// known which slaves have it.
 		p.Status = FlushSlaveTimeout
 		p.Err = errSlaveTimeout.With("offset", p.Offset).With("required", p.acks)
 	}

@@ -36,13 +36,14 @@ type followPurpose struct {
 	requiresMaster bool
 	// copiesBestLog is true if this node is about to become master, and first copies a peer's more complete log.
 	copiesBestLog bool
-	// copySource is the state that this peer has reported in the election; see epoch.SlaveState.
+	// copySource is set with copiesBestLog. It is the state that the peer to be copied has reported in the election;
+	// see epoch.SlaveState.
 	copySource *epoch.PeerState
 }
 
-// runFollowSession follows the node at addr until the replication link ends. It performs the handshake, compares the
-// logs by checksums if their epochs cannot show where they diverge, truncates the local log if necessary, and then
-// receives the stream.
+// runFollowSession follows the node at addr until the replication link ends. It performs the handshake, in which the
+// two nodes compare which masters (epochs) have written their logs. If that does not show where the logs diverge, it
+// compares them by checksums. It then truncates the local log if necessary, and receives the stream.
 func (m *Manager) runFollowSession(ctx context.Context, addr string, why followPurpose) (err error) {
 	ctx, steps := m.newLinkTrace(ctx, addr)
 	defer func() { steps.end(ctx, err) }()
@@ -123,7 +124,9 @@ func (m *Manager) applyPlanAndStream(
 	}
 	err = m.receiveStream(ctx, addr, fs, a, p, own.CopiesToLead, steps)
 	if errors.Is(err, errCopied) && own.Lineage.Complete() {
-		// The node was complete before, and has now replaced its log with one that ranks higher in the election.
+		// Before it copied the peer's log, this node had every message that it had confirmed. It has now replaced its
+		// log with one that ranks higher in the election, so it counts as having these messages again once the copy is
+		// flushed.
 		m.markCompleteWhenCaughtUp(ctx, p.NextLineage, a.End)
 	}
 	return err
@@ -137,8 +140,8 @@ func (m *Manager) fileSizeOrZero() int64 {
 	return m.log.FileSize()
 }
 
-// sendFollow opens the gRPC stream Follow to the upstream, and returns the stream with its first answer. below lists
-// the ids of the nodes that follow this node.
+// sendFollow opens the gRPC stream Follow to the node at addr, which this node wants to follow, and returns the stream
+// with its first answer. below lists the ids of the nodes that follow this node.
 func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveState, below []int64) (FollowStream, epoch.FollowAnswer, error) {
 	l := own.Lineage
 	if own.CopiesToLead {
@@ -172,9 +175,9 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 	return fs, a, nil
 }
 
-// applyPlan prepares the local log for following the upstream. As far as the plan requires, it disconnects this node's
-// slaves, copies the diverging bytes to rollback/, truncates the log, and saves the epoch history. Each step is
-// durable, and after a crash the next handshake leads to the same result.
+// applyPlan prepares the local log for following another node. As far as the plan requires, it disconnects this node's
+// slaves, copies the bytes that the other node lacks to the folder rollback/, truncates the log, and saves the epoch
+// history. Each step is durable, and after a crash the next handshake leads to the same result.
 func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan) error {
 	if p.Truncate && m.opts.Retention != nil {
 		resume := m.opts.Retention.Pause()
@@ -224,10 +227,11 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	return m.callActor(ctx, linkStarted{p.NextLineage, a.PathToMaster})
 }
 
-// checkNoDelayedMessageLost returns errFullResync if a truncation to the offset to would lose a delayed message. That
-// happens if the truncation undoes the delivery of a message whose file this node has already removed. If this node
-// became the master, it could never deliver that message again. The check is skipped unless the upstream has older
-// files than this node.
+// checkNoDelayedMessageLost returns errFullResync if truncating the log at the offset to would lose a delayed message.
+// When such a message is due, it is delivered by appending a copy to the log. If the truncation removes that copy, the
+// message has to be delivered again from its original record. This node may already have removed the file with that
+// record, and could then never deliver the message as a master. Copying the followed node's log anew helps only if that
+// log begins earlier (at upstreamFirst), so the check is skipped otherwise.
 func (m *Manager) checkNoDelayedMessageLost(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
@@ -300,8 +304,9 @@ func (m *Manager) truncateOrResetLog(p epoch.FollowPlan) error {
 	return nil
 }
 
-// receiveStream receives the upstream's log until either side ends the link, and returns the reason. If copying is
-// true, it ends with errCopied once the local log has reached the end that the upstream reported in the handshake.
+// receiveStream receives the log of the followed node (the upstream) until either side ends the link, and returns the
+// reason. If copying is true, it ends with errCopied once the local log has reached the end that the upstream reported
+// in the handshake.
 func (m *Manager) receiveStream(
 	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.FollowPlan, copying bool,
 	steps *linkTrace,
@@ -351,9 +356,9 @@ func (m *Manager) pullStreamWithTasks(ctx context.Context, args replication.Stre
 	return err
 }
 
-// readControlStream reads the answers that the upstream sends on the Follow stream after the handshake. It advances
-// learned to the offset up to which consumers may read, and passes each answer to progress. It returns the reason why
-// the stream has ended.
+// readControlStream reads the answers that the followed node sends on the Follow stream after the handshake. It
+// advances learned to the offset up to which consumers may read, and passes each answer to progress. It returns the
+// reason why the stream has ended.
 func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
 	for {
 		a, err := fs.Recv()
@@ -376,9 +381,9 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 	}
 }
 
-// requiredAcksSaver returns a function that saves the group's required number of slaves whenever an answer of the
-// upstream reports a new one. known is the value that is already saved. If saving fails, for example on a full disk,
-// the function tries again at most once a second.
+// requiredAcksSaver returns a function that handles the answers of the followed node. Each answer says how many slaves
+// must confirm a put in this broker group, and the function saves that number whenever it changes. known is the value
+// that is already saved. If saving fails, for example on a full disk, the function tries again at most once a second.
 func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAcks) func(epoch.FollowAnswer) {
 	var failed time.Time
 	return func(a epoch.FollowAnswer) {
