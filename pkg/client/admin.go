@@ -122,7 +122,7 @@ func (a *Admin) FlushNow(ctx context.Context) (int64, error) {
 }
 
 // ListQueues lists the queues that a topic has on this node. If topic is empty, it lists the queues of all topics
-// except lite topics.
+// except lite topics (see SetLiteTopic).
 func (a *Admin) ListQueues(ctx context.Context, topic string) ([]*Queue, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()

@@ -13,10 +13,12 @@ import (
 var ErrArchiveUnavailable = errdefs.New(errdefs.Unavailable, "ARCHIVE_UNAVAILABLE", "the archive has not answered")
 
 // Oldest returns the offset of the oldest readable message of a queue, whether that message is in the commit log or in
-// the archive. It returns 0 while the node does not know yet where its archive begins.
+// the archive, the bucket or folder that keeps old parts of the log. It returns 0 while the node does not know yet
+// where its archive begins.
 func Oldest(q *Queue) int64 { return q.GetMinQueueOffset() - q.GetArchived() }
 
-// GivenUpPast is the result of Admin.GiveUpArchivedPast. It says how many bytes of the archived log are given up.
+// GivenUpPast is the result of Admin.GiveUpArchivedPast. It says how many bytes of the archived log the master no
+// longer tries to read.
 type GivenUpPast = storagev1.GiveUpArchivedPastResponse
 
 // GiveUpArchivedPast tells the master to give up the archived messages that it cannot find, so that consumers skip them

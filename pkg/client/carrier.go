@@ -47,10 +47,10 @@ func (c Carrier) Connection(addr string) (grpc.ClientConnInterface, error) {
 	return n.Watch(), nil
 }
 
-// PutAt sends the messages to the node at addr with Put, or with PutBatch if isBatch is set. It retries only a batch
-// that was too large as a plain list, by packing it. left reports whether the request may have left this process. If
-// ctx carries a turn.Turn, PutAt notifies it as soon as the node has appended the messages, so that the next put to the
-// queue can start.
+// PutAt sends the messages to the node at addr with Put, or with PutBatch if isBatch is set. It does not retry, with
+// one exception: a batch that is too large as a list of messages is sent again in a more compact encoding. left reports
+// whether the request may have left this process. If ctx carries a turn.Turn, PutAt notifies it as soon as the node has
+// appended the messages, so that the next put to the queue can start.
 func (c Carrier) PutAt(
 	ctx context.Context, addr string, messages []*Message, isBatch bool,
 ) (results []*Result, left bool, err error) {
@@ -120,8 +120,8 @@ type Search struct {
 }
 
 // Search returns a new Search for one put. If patient is true and ctx has a deadline, the search keeps looking for a
-// master until that deadline. Otherwise it never pauses, and succeeds only if an error names the master or the first
-// round of status requests finds it.
+// master until that deadline. Otherwise it never pauses. It then succeeds only if an error names the master, or if
+// asking each node once for its status finds the master.
 func (c Carrier) Search(ctx context.Context, patient bool) Search {
 	limit := time.Duration(-1)
 	if deadline, ok := ctx.Deadline(); ok && patient {
@@ -142,8 +142,9 @@ func (s Search) Next(ctx context.Context, from string, failure error) error {
 	return err
 }
 
-// Waited records for the trace that this put has waited, from since until now, while another put searched for the
-// master. cause is the error that made the put wait, and failure is the error that ended the wait. Both may be nil.
+// Waited records a wait in the trace of this put: from the time since until now, the put has waited while another put
+// searched for the master. cause is the error that made the put wait, and failure is the error that ended the wait.
+// Both may be nil.
 func (s Search) Waited(since time.Time, cause, failure error) { s.retry.Waited(since, cause, failure) }
 
 // End adds a span for the time that the put has waited for a master to the trace of ctx. It does nothing if the put has

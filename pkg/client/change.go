@@ -33,7 +33,8 @@ func (c *Client) FindMaster(ctx context.Context) (string, error) {
 	return n.Addr, nil
 }
 
-// Promote makes the node the writable master. It can take a while, so give ctx a deadline of about 30 seconds.
+// Promote makes the node the master of its broker group, so that it accepts writes. It can take a while, so give ctx a
+// deadline of about 30 seconds.
 //
 // After an error with the reason NOT_PROMOTED or BEHIND_MASTER, nothing has changed. After PROMOTION_HALF_WAY, the
 // broker group refuses puts, and the node keeps trying to finish the promotion by itself.

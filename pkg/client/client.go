@@ -52,7 +52,8 @@ type Options struct {
 	// network directly.
 	Network *network.Network
 	// InProcess is for Tandem's proxy. It returns the storage with the address addr if that storage runs in the
-	// caller's process, and nil otherwise. The client then ends transactions there without gRPC. InProcess may be nil.
+	// caller's process, and nil otherwise. The client then commits and rolls back transactions at that storage by a
+	// direct call instead of gRPC. InProcess may be nil.
 	InProcess func(addr string) InProcess
 	// WrapConnection is for Tandem's proxy. It wraps the connection to each storage, so that the proxy can transport
 	// puts and reads in its own way. It may be nil.

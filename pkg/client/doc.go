@@ -33,8 +33,9 @@
 // A put is sent as a separate gRPC call if its message is larger than 16 KiB or has the property WAIT, or if its
 // context carries a sampled trace, baggage or gRPC metadata.
 //
-// If the deadline of a put is too near for the storage's usual wait for slaves, the put uses a stream with a shorter
-// wait. That wait is rounded down by up to an eighth, so that puts with similar deadlines share a stream.
+// The master waits a limited time for its slaves to confirm a put, and all puts on a stream share that limit. If a
+// put's deadline would pass before the usual limit, the put uses a stream with a shorter one. The shorter limit is
+// rounded down by up to an eighth, so that puts with similar deadlines share a stream.
 //
 // # Sending in order without waiting
 //
@@ -46,6 +47,10 @@
 //	  Run:     └────│───────────▶ PutStream of the writable master
 //	                └─ certainly not stored (or Resend): next stream, next master
 //
+// The arrows show the path of a message. Send queues it, and Run sends it to the master. When the answer comes, the
+// message's callback runs. If the message is certainly not stored, or if Resend is set and the outcome is unknown, the
+// message returns to the queue and is sent on a new stream.
+//
 // MaxInFlight and MaxInFlightBytes limit the waiting and the unanswered messages together. Send blocks at these limits.
 //
 // # Choice of the node
@@ -53,7 +58,8 @@
 // Puts go to the writable master, which is the master that currently accepts writes. The client first tries the node
 // that accepted its last put. If that node answers NOT_MASTER and names another node, the client goes there. Otherwise
 // it asks all its addresses, and the masters that the slaves among them follow. If several nodes claim to be master,
-// the client takes the one with the highest epoch, which is the newest. Client.FindMaster returns the master's address.
+// the client takes the newest one. That is the one with the highest epoch, a number that grows with every change of the
+// master. Client.FindMaster returns the master's address.
 //
 // Reads go to the first address that answers. The master can redirect reads of old messages to a slave. An Admin always
 // calls the one node that it was made for.

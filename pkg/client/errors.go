@@ -28,12 +28,13 @@ var (
 	ErrTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge,
 		"the message exceeds this client's size limit").
 		WithRemedy("raise client.Options.MaxMessage (--max-message of tandemctl), or skip the message")
-	// ErrTransactionShared means that the master has refused a rollback because a duplicate send shares the
-	// transaction. The next transaction check decides instead. Only a master of version 0.4.0 returns this error.
+	// ErrTransactionShared means that the master has refused to roll back a transaction, because its message was sent
+	// twice and the other sender may still commit it. The transaction stays open until the master asks the producer
+	// group for a decision (see Check). Only a master of version 0.4.0 returns this error.
 	ErrTransactionShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED",
 		"a duplicate send shares the transaction, so it stays open until the next check")
-	// ErrTooManyLiteTopics means that the message would create a new lite topic, but the broker group already has as
-	// many lite topics as it allows.
+	// ErrTooManyLiteTopics means that the message would create a new lite topic (see SetLiteTopic), but the broker
+	// group already has as many lite topics as it allows.
 	ErrTooManyLiteTopics = errdefs.New(errdefs.ResourceExhausted, attempt.ReasonTooManyLiteTopics, "too many lite topics")
 	// ErrStalled means that a storage sent nothing on a stream for longer than Options.Timeout, although an answer was
 	// due.

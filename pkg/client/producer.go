@@ -45,8 +45,8 @@ type ProducerOptions struct {
 	// A master of version 0.3.0 or older may store it twice, and both copies then have the same message id (UNIQ_KEY).
 	Resend bool
 	// OnRetry is called before each pause between tries, with the error that caused the retry and the length of the
-	// pause. It is not called for the pause after an exceeded quota. It runs on the goroutine that called the
-	// Producer's method or Sender.Run. It may be nil.
+	// pause. It is not called when the client pauses because the account has exceeded its rate limit (quota). It runs
+	// on the goroutine that called the Producer's method or Sender.Run. It may be nil.
 	OnRetry func(err error, pause time.Duration)
 
 	// MaxInFlight limits how many messages of a Sender may be waiting for their outcome, and MaxInFlightBytes limits

@@ -17,8 +17,8 @@ import (
 )
 
 // Reader reads messages from a broker group. It uses the first address that answers, whether that node is the master or
-// a slave, and stays with that node until it fails. The master can redirect Get and Tail to a slave among the client's
-// addresses for old messages. All methods may be called concurrently.
+// a slave, and stays with that node until it fails. When Get or Tail reads old messages, the master can redirect it to
+// a slave among the client's addresses. All methods may be called concurrently.
 type Reader struct {
 	c       *Client
 	detours *nodes.Detours
@@ -83,7 +83,7 @@ func (r *Reader) GetByKey(ctx context.Context, req *GetByKeyRequest) (resp *GetB
 }
 
 // Queues lists the queues of a topic, each with its first and its next queue offset. If topic is empty, it lists the
-// queues of all topics except lite topics.
+// queues of all topics except lite topics (see SetLiteTopic).
 func (r *Reader) Queues(ctx context.Context, topic string) (qs []*Queue, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) (err error) {
 		qs, err = n.Queues(ctx, topic)
@@ -173,8 +173,8 @@ type TailOptions struct {
 //   - The client is closed.
 //   - A node refuses the request because it is invalid or not permitted, or a message is larger than
 //     Options.MaxMessage.
-//   - The offset is outside of the queue, and OnSkip does not apply. At the start, one node's answer decides that.
-//     Later, all addresses must give that answer in a row, because a slave may only be lagging.
+//   - The offset is outside of the queue, and OnSkip does not apply. At the start, Tail returns as soon as one node
+//     says so. Later, it returns only if all addresses say so in a row, because a single slave may merely be lagging.
 //   - None of the addresses can be reached at the start. Once any node has accepted a stream, Tail retries without a
 //     time limit, even if no message has come yet.
 func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage) error) error {

@@ -15,9 +15,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Relay is for Tandem's proxy. It receives the master's transaction checks on behalf of producers that are connected to
-// the proxy and not to the storage, and passes each check on to its producer. A half message names its producer in the
-// property TANDEM_PRODUCER. All methods may be called concurrently.
+// Relay is for Tandem's proxy. When a transaction stays open, the master asks its producer for a decision (see Check).
+// Producers that are connected to the proxy cannot be asked directly, so the Relay receives these checks and passes
+// each one on. The transaction's message names its producer in the property TANDEM_PRODUCER. All methods may be called
+// concurrently.
 type Relay struct {
 	// MarksAnswers promises that the caller sets Ending.FromCheck whenever it forwards a producer's answer to a check.
 	// Without that promise, the master does not ask these producers about a transaction whose own producer is still
@@ -48,15 +49,16 @@ func (p *Producer) Relay(ask func(id string, check *Check) bool) *Relay {
 	}
 }
 
-// Set registers a connected producer, or replaces its producer groups. The master asks the producer about its own
-// transactions. It also asks it about other transactions of these groups, in rotation with their other producers.
+// Set registers a connected producer, or replaces its producer groups. The master then sends it the checks of the
+// transactions that it has begun. It also gets checks of other transactions of these producer groups, in rotation with
+// the groups' other producers.
 func (r *Relay) Set(id string, groups []string) {
 	r.change(id, func() { r.live[id] = slices.Clone(groups) })
 }
 
-// SetPossible names further producer groups for which a registered producer may or may not be able to answer checks.
-// The master asks it about their transactions too. Such checks do not count towards transactionCheckMax, the number of
-// checks after which the master gives up a transaction.
+// SetPossible names further producer groups of a registered producer, for which the proxy does not know whether the
+// producer can answer checks. The master sends it checks of their transactions too. Such checks do not count towards
+// transactionCheckMax, the number of checks after which the master gives up a transaction.
 func (r *Relay) SetPossible(id string, groups []string) {
 	r.change(id, func() { r.possible[id] = slices.Clone(groups) })
 }

@@ -10,10 +10,10 @@ import (
 // SiteChanged is the result of Admin.ChangeSite.
 type SiteChanged = storagev1.ChangeSiteResponse
 
-// ChangeSite changes the roles of the two sites of a broker group, which are its regular nodes and its standby.
-// Depending on action, it moves the master to this node's site, or brings back a site that was fenced (shut out) when
-// the other site took over. storagev1.SiteAction describes the actions. depose allows SITE_ACTION_UNFENCE even though
-// the standby still accepts writes.
+// ChangeSite is for a broker group that has two sites: its regular nodes, and a standby that keeps a copy elsewhere for
+// disaster recovery. Only one site serves clients at a time. Depending on action, ChangeSite moves the master to this
+// node's site, or brings back a site that was fenced (shut out) when the other site took over. storagev1.SiteAction
+// describes the actions. depose allows SITE_ACTION_UNFENCE even though the standby still accepts writes.
 //
 // Call ChangeSite at a node of the site that does not have the master, and give ctx a deadline of about 30 seconds. It
 // is safe to repeat the call.
@@ -24,8 +24,9 @@ func (a *Admin) ChangeSite(ctx context.Context, action storagev1.SiteAction, dep
 	return resp, nodes.Explain(err, a.n.Addr)
 }
 
-// Depose promotes a standby by force, even though the standby can still reach a master that accepts writes. That master
-// then stops accepting them. As with a forced Promote, messages can be lost.
+// Depose makes a standby, the node that keeps a copy at another site, the master by force. Unlike Promote, it does so
+// even if the standby can still reach a master that accepts writes. That master then stops accepting them. As with a
+// forced Promote, messages can be lost.
 func (a *Admin) Depose(ctx context.Context) (*Promoted, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()

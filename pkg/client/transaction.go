@@ -27,8 +27,8 @@ const (
 	RollBack  = storagev1.TransactionOutcome_TRANSACTION_OUTCOME_ROLLBACK
 )
 
-// Check is the master's request to decide a transaction that has stayed open. It has the transaction's id, its half
-// message, and the number of this check, counted from 1.
+// Check is the master's request to decide a transaction that has stayed open. It has the transaction's id, the message
+// that began the transaction (its half message), and the number of this check, counted from 1.
 type Check = storagev1.CheckTransactionsResponse
 
 // AsHalf returns a copy of m that is marked as a half message of the given producer group. A half message begins a
@@ -59,15 +59,15 @@ func (p *Producer) EndTransaction(ctx context.Context, group, transactionID stri
 	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d})
 }
 
-// EndTransactionOn is like EndTransaction, but fails with TRANSACTION_NOT_FOUND unless the half message was sent to the
-// given topic. It is for a proxy that ends a transaction for a client, and has checked that client's permission only
-// for this topic.
+// EndTransactionOn is like EndTransaction, but fails with TRANSACTION_NOT_FOUND unless the transaction's message was
+// sent to the given topic. It is for a proxy that ends a transaction for a client, and has checked that client's
+// permission only for this topic.
 func (p *Producer) EndTransactionOn(ctx context.Context, topic, group, transactionID string, d Decision) error {
 	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d, Topic: topic})
 }
 
-// EndTransactionAt is like EndTransaction, but identifies the transaction by the Offset and the MessageId of its half
-// message instead of a transaction id.
+// EndTransactionAt is like EndTransaction, but identifies the transaction by the Offset and the MessageId in the result
+// of PutHalf instead of a transaction id.
 func (p *Producer) EndTransactionAt(ctx context.Context, group string, offset int64, id string, d Decision) error {
 	return p.End(ctx, &Ending{Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: d})
 }
