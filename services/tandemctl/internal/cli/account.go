@@ -32,7 +32,7 @@ func (a *app) accountCommand() *cobra.Command {
 			"  tandemctl account create shop\n" +
 			"  tandemctl account update shop --send-messages 5k",
 	}, a.accountCreateCommand(), a.accountListCommand(), a.accountUpdateCommand(),
-		a.accountSwitchCommand("enable", "Let a disabled account in again", false),
+		a.accountSwitchCommand("enable", "Enable an account that was disabled", false),
 		a.accountSwitchCommand("disable",
 			"Disable an account and end its open streams, but keep its secret and rules", true),
 		a.accountRotateCommand(), a.accountDeleteCommand(), a.whoAmICommand(), a.accountHeaderCommand())
@@ -218,7 +218,7 @@ func (a *app) accountRotateCommand() *cobra.Command {
 	var finish bool
 	cmd := &cobra.Command{
 		Use:   "rotate NAME",
-		Short: "Give an account a new secret, and keep the present one for a while",
+		Short: "Give an account a new secret; the old secret stays valid during the changeover",
 		Long: "Give an account a new secret. The present secret stays valid until you give --finish, until the time\n" +
 			"of --overlap ends, or until the next rotation. The new secret is the only output on stdout.",
 		Example: "  tandemctl account rotate shop\n" +

@@ -37,12 +37,12 @@ func (f *archiveFlags) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.log, "log", "", "`id` of the commit log to use, if the archive has several for the broker group")
 	fs.StringVar(&f.epoch, "epoch", "",
-		"use the history of the epoch with this `id`; needed if two masters have written to the archive")
+		"`id` of the epoch (one master's period) whose log to use; needed if two masters have written to the archive")
 }
 
 func (f *archiveFlags) addAllowDamage(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.allowDamage, "allow-damage", false,
-		"give up the messages that were damaged before they were archived, instead of failing")
+		"skip the messages that were damaged before they were archived, instead of failing")
 }
 
 func (f *archiveFlags) addProgress(cmd *cobra.Command) {
@@ -160,7 +160,8 @@ func (a *app) inspectArchive(ctx context.Context, s restore.Source, verify bool,
 	if verify && err == nil && !a.json() {
 		say(a.out, "verified: every object is complete and unchanged")
 		if len(all) == 1 && len(all[0].Parents) > 0 {
-			a.advise("the logs with its older messages are not checked: name each of them with --log")
+			a.advise("older messages are in the logs that this log was restored from, which were not checked: " +
+				"name each of them with --log")
 		}
 	}
 	return err

@@ -15,7 +15,7 @@ func (a *app) chooseCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "choose --archive URL --epoch ID",
-		Short: "Choose the valid history after two masters have written to one archive",
+		Short: "Choose which master's log is valid after two masters have written to one archive",
 		Long: "When two masters have written to one archive, a restore demands --epoch, and the master with the lower\n" +
 			"epoch deletes nothing. Stop the wrong master, and name the right history with this command. The other\n" +
 			"histories can still be restored with --epoch until they expire, and count again if their master writes again.",
@@ -33,7 +33,8 @@ func (a *app) chooseCommand() *cobra.Command {
 				Epoch     string   `json:"epoch"`
 				Dismissed []string `json:"dismissed"`
 			}{Epoch: fmt.Sprintf("%016x", s.Epoch)}
-			err := a.confirm(yes, "Restores will lack all that other masters have written after or beside epoch %s. Go on?",
+			err := a.confirm(yes, "Restores will lack the messages that other masters have written "+
+				"during or after epoch %s. Go on?",
 				out.Epoch)
 			if err == nil {
 				out.Dismissed, err = restore.Choose(cmd.Context(), s)

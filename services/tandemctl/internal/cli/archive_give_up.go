@@ -18,7 +18,7 @@ func (a *app) giveUpCommand() *cobra.Command {
 	var yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "give-up",
-		Short: "Make a broker group give up the archived messages that it cannot find",
+		Short: "Let consumers skip the archived messages that their broker group cannot find",
 		Long: "Consumers wait for archived messages that their broker group cannot find. This command gives those\n" +
 			"messages up, so that the consumers skip them. It calls the master, and deletes no object.\n\n" +
 			"A master with archive.url gives up only the messages that are missing from its bucket, and those\n" +

@@ -27,7 +27,8 @@ func (a *app) tellRelatives(s restore.Summary) {
 			s.Broker, s.Log, url)
 	}
 	for _, p := range s.Pins {
-		sayf(a.errOut, "%s/%s: pinned below offset %d by the restored log %s, until %s unless that renews it\n",
+		sayf(a.errOut, "%s/%s: pinned below offset %d by the restored log %s, "+
+			"until %s unless that log renews the pin\n",
 			s.Broker, s.Log, p.To, p.Log, archiveTime(p.Until))
 	}
 }
@@ -37,7 +38,7 @@ func (a *app) unpinCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "unpin --archive URL LOG",
-		Short: "Stop keeping old archived messages for a broker group that was restored from them",
+		Short: "Let the archived messages expire that are kept for a restored broker group",
 		Long: "A restored broker group reads older messages from the archive that it was restored from. It pins\n" +
 			"them there, so that they do not expire. This command removes the pins of the restored broker group\n" +
 			"whose log has the id LOG.\n\n" +
@@ -83,7 +84,8 @@ func (a *app) showUnpinned(log string, u parents.Unpinned) error {
 	}
 	err := a.result(out, "unpinned: the log %s holds nothing in this archive", log)
 	if !u.Detached {
-		a.advise("its own archive is elsewhere: if its broker group still runs, repeat this with that group's archive.url")
+		a.advise("the restored broker group writes to another archive: if it still runs, " +
+			"repeat this command with its archive.url")
 	}
 	return err
 }

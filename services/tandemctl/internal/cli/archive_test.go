@@ -114,7 +114,7 @@ func TestArchiveCommands(t *testing.T) {
 	addObject(t, dir, archive.Pin(epochs.Key{Number: 1, ID: 0xcd}, 4096, time.Now().UnixMilli()), nil)
 	check(exitFailed, "not confirmed", "archive", "unpin", "--archive", dir, "cd")
 	check(exitOK, "pinned below offset 4096 by the restored log 00000000000000cd", "archive", "list", dir)
-	check(exitOK, "its own archive is elsewhere", "archive", "unpin", "--archive", dir, "-y", "cd")
+	check(exitOK, "writes to another archive", "archive", "unpin", "--archive", dir, "-y", "cd")
 	check(exitFailed, "pins no messages in this archive", "archive", "unpin", "--archive", dir, "-y", "cd")
 	check(exitOK, `"pins":[]`, "archive", "list", dir, "-o", "json")
 

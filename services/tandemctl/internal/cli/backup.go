@@ -162,7 +162,7 @@ func (a *app) warnOfDamage(m *backup.Manifest) {
 }
 
 const afterRestore = "start the first node on this folder, and the others on empty ones. " +
-	"Raise fileReservedTime before, or retention removes the messages that are older by now"
+	"Raise fileReservedTime first, or retention removes the restored messages that are now older than that"
 
 func (a *app) restoreCommand() *cobra.Command {
 	var dryRun bool

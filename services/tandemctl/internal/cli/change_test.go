@@ -56,7 +56,7 @@ func TestPromoteFails(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{Slave: true})
 	for reason, want := range map[string]string{
 		"NOT_PROMOTED":       "`tandemctl promote --help` says what --force means",
-		"PROMOTION_HALF_WAY": "`tandemctl demote NODE` gives it up",
+		"PROMOTION_HALF_WAY": "`tandemctl demote NODE` cancels",
 	} {
 		s.OnPromote(func(bool) (*storagev1.PromoteResponse, error) {
 			return nil, errdefs.New(errdefs.FailedPrecondition, reason, "no").With("reason", "NOT_BEST_RANKED").WithRemedy("promote node 2")

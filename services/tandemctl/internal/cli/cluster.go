@@ -114,7 +114,8 @@ func (a *app) tellPartial(e *admin.PartialError) {
 		all := flatten(f.Err)
 		what, advice := explain(all[0])
 		if class := errdefs.ClassOf(all[0]); class == errdefs.Unavailable || class == errdefs.DeadlineExceeded {
-			advice = []string{"`tandemctl status` says what is wrong; then repeat the command, with --broker for one group"}
+			advice = []string{"`tandemctl status` says what is wrong; " +
+				"then repeat the command, with --broker for one broker group"}
 		}
 		if len(all) > 1 {
 			what += "; " + human.Plural(len(all)-1, "more node") + " failed too"

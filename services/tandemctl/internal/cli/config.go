@@ -90,7 +90,8 @@ func configAdvice(e *errdefs.Error) []string {
 		}
 		return []string{"is a config sync node running there? `tandemctl playground` starts one beside each storage", "name other addresses with --addr or " + configAddrVar}
 	case config.ErrNoMaster.Reason:
-		return []string{"`tandemctl config status` shows each node's role; it is that of its storage (`tandemctl status`)"}
+		return []string{"`tandemctl config status` shows each node's role; " +
+			"a config sync node has the role of its storage (`tandemctl status`)"}
 	case config.ErrNotMaster.Reason:
 		return notMasterAdvice(e)
 	case config.ErrOutcomeUnknown.Reason:

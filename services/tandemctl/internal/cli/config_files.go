@@ -145,9 +145,10 @@ func (a *app) configImportCommand() *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:   "import PATH...",
-		Short: "Import tables from RocketMQ's files, after showing what changes and asking",
+		Short: "Import topics, consumer groups and offsets from RocketMQ's files or from an export",
 		Long: "Import tables into the master. The source is a folder with RocketMQ's files (store/config of a\n" +
-			"broker), single files of that folder under any name, or the JSON that export has written.\n\n" +
+			"broker), single files of that folder under any name, or the JSON that export has written. The\n" +
+			"command shows what would change, and asks for confirmation.\n\n" +
 			"Topics and consumer groups are added, or replace the entries of the same name. Offsets only grow.\n" +
 			"With --replace a table becomes equal to the file: entries that the file lacks are deleted, and\n" +
 			"offsets can go down. That also ends the state BROKEN of a table.\n\n" +

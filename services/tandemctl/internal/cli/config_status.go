@@ -58,11 +58,13 @@ func (p page) config(n diagnosis.ConfigSync) {
 		p.reason("its storage "+s.GetStorageAddress()+": "+s.GetStorageError(), "")
 	}
 	if len(s.GetPeersUnheard()) > 0 {
-		p.reason("no answer yet in this epoch: "+strings.Join(s.GetPeersUnheard(), ", "), "offsets that they alone have are taken when they answer")
+		p.reason("no answer yet in this epoch: "+strings.Join(s.GetPeersUnheard(), ", "),
+			"the master fetches their newer offsets when they answer")
 	}
 	if len(s.GetMixedGroups()) > 0 {
 		p.reason("sharing members and consumers that commit offsets get the same messages in: "+
-			strings.Join(s.GetMixedGroups(), ", "), "give each kind a group of its own")
+			strings.Join(s.GetMixedGroups(), ", "),
+			"give each kind of consumer its own consumer group")
 	}
 	p.tables(s)
 	if s.GetOpen() {

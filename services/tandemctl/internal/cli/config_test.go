@@ -25,19 +25,19 @@ func TestTopic(t *testing.T) {
 	configCtl(t, g, "", "topic", "list").want(t, exitOK, "", "no topics; `tandemctl topic create demo` makes one\n")
 	configCtl(t, g, "", "topic", "create", "orders", "--queues", "8", "--perm", "r", "--attribute", "b=2", "--attribute", "a=1").want(t, exitOK,
 		"TOPIC   READ QUEUES  WRITE QUEUES  PERM  FILTER      ORDER  ATTRIBUTES\norders  8            8             r     SINGLE_TAG  no     a=1 b=2\n",
-		"  -> kept for RocketMQ, nothing in Tandem obeys it: --attribute b, --attribute a\n")
+		"  -> these RocketMQ settings are saved, but have no effect in Tandem: --attribute b, --attribute a\n")
 	configCtl(t, g, "", "topic", "create", "orders").want(t, exitFailed, "",
 		"tandemctl: there is one of that name (address=ADDR)\n  -> change it with `update`\n", g.Nodes[1].Addr())
 	configCtl(t, g, "", "topic", "update", "orders", "--read-queues", "4", "--order", "--perm", "-", "--filter-type", "multi_tag").want(t, exitOK,
 		"TOPIC   READ QUEUES  WRITE QUEUES  PERM  FILTER     ORDER  ATTRIBUTES\norders  4            8             -     MULTI_TAG  yes    a=1 b=2\n",
-		"  -> kept for RocketMQ, nothing in Tandem obeys it: --filter-type\n")
+		"  -> these RocketMQ settings are saved, but have no effect in Tandem: --filter-type\n")
 	if r := configCtl(t, g, "", "topic", "update", "orders", "--order=false", "-o", "json"); r.code != exitOK || !strings.Contains(r.out, `"readQueues":4,"writeQueues":8,"perm":0`) ||
 		!strings.Contains(r.out, `"order":false`) {
 		t.Errorf("%+v", r)
 	}
 	configCtl(t, g, "", "topic", "update", "new", "--create", "--sys-flag", "1").want(t, exitOK,
 		"TOPIC  READ QUEUES  WRITE QUEUES  PERM  FILTER      ORDER  ATTRIBUTES\nnew    16           16            rw    SINGLE_TAG  no     -\n",
-		"  -> kept for RocketMQ, nothing in Tandem obeys it: --sys-flag\n")
+		"  -> these RocketMQ settings are saved, but have no effect in Tandem: --sys-flag\n")
 	if r := configCtl(t, g, "", "topic", "update", "later", "--create", "--attribute", "message.type=DELAY"); r.code != exitOK || !strings.Contains(r.err, "clients of the proxy") {
 		t.Errorf("%+v", r)
 	}
@@ -95,7 +95,7 @@ func TestGroup(t *testing.T) {
 		header+"billing  yes       yes        yes      1             5        15m      0       -\n", "")
 	configCtl(t, g, "", "group", "update", "billing", "--consume-enable=false", "--orderly=false", "--consume-timeout", "3", "--attribute", "a=b").want(t, exitOK,
 		header+"billing  no        yes        no       1             5        3m       0       a=b\n",
-		"  -> kept for RocketMQ, nothing in Tandem obeys it: --attribute a\n")
+		"  -> these RocketMQ settings are saved, but have no effect in Tandem: --attribute a\n")
 	configCtl(t, g, "", "group", "get", "billing").want(t, exitOK, header+"billing  no        yes        no       1             5        3m       0       a=b\n", "")
 	configCtl(t, g, "", "group", "update", "other", "--create", "--retry-queues", "2", "--from-min=false", "--broadcast", "--notify", "--broker-id", "1",
 		"--slow-broker-id", "2", "--sys-flag", "1", "--retry-policy", "{}")
@@ -299,9 +299,9 @@ func TestConfigStatus(t *testing.T) {
 	r := configCtl(t, g, "", "config", "status")
 	want := `ADDR broker-a/0 master, writable, epoch 1 (cluster DefaultCluster, tandem test)
  ! no answer yet in this epoch: 10.0.0.3:10921
- -> offsets that they alone have are taken when they answer
+ -> the master fetches their newer offsets when they answer
  ! sharing members and consumers that commit offsets get the same messages in: billing
- -> give each kind a group of its own
+ -> give each kind of consumer its own consumer group
  TABLE STATE ENTRIES VERSION SUM LAST ROUND FILE SAVED
  topics leading 0 1.7 0000000000000abc - never
  offsets leading 0 1.7 0000000000000abc - never

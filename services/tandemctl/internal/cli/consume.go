@@ -53,8 +53,9 @@ func (a *app) consumeCommand() *cobra.Command {
 	fs.StringVarP(&f.o.Group, "group", "g", "", "consumer group (required)")
 	f.registerOutput(cmd, "stop after this many messages; 0 means no limit", 0)
 	fs.StringVar(&f.from, "from", "first",
-		"`place` where a new consumer group begins: first (or earliest), or next (or latest); "+
-			"archived messages are included only if you give --from first explicitly")
+		"`place` where a new consumer group begins: first (or earliest) for the oldest message, or next (or latest) "+
+			"for new messages only; without this flag, it begins at the oldest message on the nodes' disks, "+
+			"and skips the archive")
 	fs.BoolVar(&f.o.Ordered, "ordered", false,
 		"consume in order: the whole consumer group handles one message of each queue at a time")
 	fs.BoolVar(&f.reject, "reject", false, "reject every message, to test retries and dead letters")
@@ -68,11 +69,12 @@ func (a *app) consumeCommand() *cobra.Command {
 func (a *app) consume(ctx context.Context, f *consumeFlags) error {
 	switch {
 	case f.o.Group == "":
-		return usagef("--group is missing; `tandemctl tail` reads without one")
+		return usagef("--group is missing; `tandemctl tail` reads without a consumer group")
 	case ownPlace(f.from) == "next":
 		f.o.From = consumer.Last
 	case ownPlace(f.from) != "first":
-		return usagef("--from %q is neither first nor next; `tandemctl offset reset` moves a group", f.from)
+		return usagef("--from %q is neither first nor next; "+
+			"`tandemctl offset reset` moves a consumer group to any other offset", f.from)
 	}
 	if err := f.check(); err != nil {
 		return err
@@ -284,6 +286,6 @@ func (a *app) showMembers(d *coordinator.Description) {
 	}
 	if d.GetMixed() {
 		say(a.errOut, "! consumers that commit their own offsets are in this group too: both kinds get the same messages")
-		a.advise("give each kind a group of its own")
+		a.advise("give each kind of consumer its own consumer group")
 	}
 }

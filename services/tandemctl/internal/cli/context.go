@@ -84,7 +84,7 @@ func (a *app) contextCommand() *cobra.Command {
 		Short: "Keep the address and the TLS settings of a cluster under a name",
 		Long: "Keep the address and the TLS settings of a cluster under a name. Commands use the context of --context or\n" +
 			contextVar + ", else the current one, unless " + addrVar + " or " + configAddrVar + " is set.\n" +
-			"Flags win over a context. Each is a YAML file that may be edited, in ~/.config/tandemctl/contexts or in the\n" +
+			"Flags override a context. Each is an editable YAML file in ~/.config/tandemctl/contexts or in the\n" +
 			"folder of " + contextsDirVar + ".",
 		Example: "  tandemctl context add prod --addr mq.example.com:8081 --tls-ca ca.pem\n" +
 			"  tandemctl context use prod\n" +

@@ -120,7 +120,8 @@ func (a *app) dlqResend(ctx context.Context, api deadLetterAPI, q admin.DeadLett
 	case failed != nil:
 		return wrapUsage(failed)
 	case sum.Refused > 0 && len(result.Missing) == 0:
-		a.advise("`tandemctl dlq export --group " + q.Group + " --all --waiting` takes them out")
+		a.advise("`tandemctl dlq export --group " + q.Group + " --all --waiting` " +
+			"exports the dead letters that were not resent")
 		return errReported
 	case sum.Sent+sum.Refused == 0 && sum.SentBefore > 0 && !a.json():
 		say(a.errOut, "nothing is left to resend; --again sends them once more")

@@ -40,7 +40,7 @@ func (a *app) adviseStoredOnly(cmd *cobra.Command, warnings []*adminv1.SettingsW
 		}
 	}
 	if len(flags) > 0 {
-		a.advise("kept for RocketMQ, nothing in Tandem obeys it: " + strings.Join(flags, ", "))
+		a.advise("these RocketMQ settings are saved, but have no effect in Tandem: " + strings.Join(flags, ", "))
 	}
 }
 

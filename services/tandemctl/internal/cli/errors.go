@@ -262,13 +262,14 @@ func storageAdvice(e *errdefs.Error) []string {
 	case errdefs.ReasonNotMaster:
 		return notMasterAdvice(e)
 	case "PROMOTION_HALF_WAY":
-		return []string{"`tandemctl status -w` shows when it accepts writes; `tandemctl demote NODE` gives it up"}
+		return []string{"`tandemctl status -w` shows when it accepts writes; " +
+			"`tandemctl demote NODE` cancels the promotion"}
 	case "NOT_PROMOTED", "BEHIND_MASTER":
 		return []string{"`tandemctl promote --help` says what --force means before you use it"}
 	case "NO_SUCH_ROLLBACK":
 		return []string{"`tandemctl rollback list --addr NODE` has the names"}
 	case "QUEUE_OFFSET_OUTSIDE", "OFFSET_OUTSIDE":
-		return []string{"`tandemctl queues` and `tandemctl status` show what there is"}
+		return []string{"`tandemctl queues` and `tandemctl status` show which offsets exist"}
 	case "NO_RECORD":
 		return []string{"`tandemctl get --topic TOPIC` shows the offset at which each record starts"}
 	}
@@ -289,9 +290,10 @@ func noMasterAdvice(msg string) []string {
 		return next
 	case strings.Contains(msg, "is not reached"):
 		return append(next, "start the nodes that are not reached: a master resumes its role by itself", elects,
-			"without it, if the master is lost for good, `tandemctl promote NODE` makes another node the master")
+			"without automatic failover, if the master is lost for good, "+
+				"`tandemctl promote NODE` makes another node the master")
 	}
-	return append(next, elects, "without it, `tandemctl promote NODE` makes a node the master")
+	return append(next, elects, "without automatic failover, `tandemctl promote NODE` makes a node the master")
 }
 
 // unknownCommand is the root's check of arguments: there are none but commands.

@@ -15,7 +15,8 @@ func (a *app) groupCommand() *cobra.Command {
 		Use:   "group",
 		Short: "List, show, create, change and delete consumer groups",
 		Long: "List, show, create, change and delete the settings of consumer groups. `tandemctl consume` and Tandem's\n" +
-			"Go consumers need no entry and add none; `tandemctl offset lag` shows every group that has offsets.",
+			"Go consumers work without creating their consumer group, so it may be missing here.\n" +
+			"`tandemctl offset lag` shows every consumer group that has offsets.",
 		Example: "  tandemctl group list\n" +
 			"  tandemctl group create billing\n" +
 			"  tandemctl group update billing --consume-enable=false",
@@ -32,7 +33,8 @@ func (a *app) groupCommand() *cobra.Command {
 			return "Delete the group " + name + "?"
 		},
 	}
-	remove := k.remove("Remove a consumer group; its offsets stay, and it has no lag until it is used again", &deletion)
+	remove := k.remove("Remove a consumer group, but keep its offsets; no lag is reported until it is used again",
+		&deletion)
 	remove.Flags().BoolVar(&deletion.RemoveOffsets, "remove-offsets", false,
 		"also remove its offsets and retries, so that it begins as a new consumer group")
 	cmd.AddCommand(
@@ -77,18 +79,18 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 	fs.BoolVar(&f.consume, "consume-enable", true, "allow the consumer group to receive messages")
 	fs.StringSliceVar(&f.forbidden, "forbidden-topics", nil,
 		"`topics` that the group's classic push consumers may not read, separated by commas; \"\" clears the list")
-	fs.BoolVar(&f.fromMin, "from-min", true, "RocketMQ's consumeFromMinEnable, which Tandem only stores")
-	fs.BoolVar(&f.broadcast, "broadcast", true, "RocketMQ's consumeBroadcastEnable, which Tandem only stores")
-	fs.BoolVar(&f.notify, "notify", true, "RocketMQ's notifyConsumerIdsChangedEnable, which Tandem only stores")
+	fs.BoolVar(&f.fromMin, "from-min", true, "RocketMQ's consumeFromMinEnable; it has no effect in Tandem")
+	fs.BoolVar(&f.broadcast, "broadcast", true, "RocketMQ's consumeBroadcastEnable; it has no effect in Tandem")
+	fs.BoolVar(&f.notify, "notify", true, "RocketMQ's notifyConsumerIdsChangedEnable; it has no effect in Tandem")
 	fs.BoolVar(&f.orderly, "orderly", false, "deliver the messages of each queue in order")
 	fs.Int32Var(&f.retryQueues, "retry-queues", 1, "number of queues of the group's retry topic, 0 to 65535")
 	fs.Int32Var(&f.retries, "retry-max-times", 16, "how often a failed message is retried; -1 means no limit")
 	fs.Int32Var(&f.timeout, "consume-timeout", 15, "`minutes` that a consumer may take to handle a message")
-	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "`bits` of RocketMQ 5's groupSysFlag, which Tandem only stores")
+	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "`bits` of RocketMQ 5's groupSysFlag; they have no effect in Tandem")
 	fs.Int64Var(&f.broker, "broker-id", 0,
-		"`id` of the node to consume from (RocketMQ's brokerId), which Tandem only stores")
+		"`id` of the node to consume from (RocketMQ's brokerId); it has no effect in Tandem")
 	fs.Int64Var(&f.slowBroker, "slow-broker-id", 1,
-		"`id` of the node for slow consumers (RocketMQ's whichBrokerWhenConsumeSlowly), which Tandem only stores")
+		"`id` of the node for slow consumers (RocketMQ's whichBrokerWhenConsumeSlowly); it has no effect in Tandem")
 	fs.StringVar(&f.retryPolicy, "retry-policy", "", "RocketMQ 5's retry policy, a `JSON` object")
 	fs.StringArrayVar(&f.attributes, "attribute", nil,
 		"RocketMQ 5 attribute as `name=value`; may be repeated; an update removes all other attributes, "+
@@ -107,7 +109,7 @@ The flags --priority-factor and --lite-* set attributes, and keep the other attr
 wildcard group, unless the command names these settings or the parent topic.
 
 Classic push consumers get no messages of --forbidden-topics. As in RocketMQ, other consumers still
-get them. Classic consumers also use --retry-queues. All other settings are only stored for
+get them. Classic consumers also use --retry-queues. All other settings have no effect, and are kept for
 RocketMQ.`
 
 func (f *groupFlags) entry(cmd *cobra.Command, name string) (g *config.Group, fields []string, err error) {

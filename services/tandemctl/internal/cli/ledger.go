@@ -19,7 +19,7 @@ const (
 func (a *app) ledgerCommand() *cobra.Command {
 	cmd := a.parent(&cobra.Command{
 		Use:   "ledger",
-		Short: "Use and administer a ledger, a replicated log that messaging does not need",
+		Short: "Use and administer a ledger, a replicated log that is separate from topics and messages",
 		Long: "A ledger is a log that a group of nodes replicates. The nodes elect a leader, which accepts appends.\n" +
 			"An entry is committed when a majority of the nodes has it. Name all nodes with --addr, so that the\n" +
 			"leader is found.\n\n" +

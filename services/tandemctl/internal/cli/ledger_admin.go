@@ -18,7 +18,7 @@ import (
 func (a *app) ledgerTransferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer [ID]",
-		Short: "Hand leadership over to a member, or to the follower that has most of the log",
+		Short: "Hand leadership over to a member, by default to the most up-to-date follower",
 		Long: "Hand leadership over to the member ID, or to the follower that has most of the log. The leader\n" +
 			"pauses appends until that member has its whole log, and then the member is elected. No entry is\n" +
 			"lost, and clients retry the appends that arrive during the pause.\n\n" +
@@ -76,7 +76,7 @@ func (a *app) ledgerBootstrapCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "bootstrap",
-		Short: "Initialize a new ledger group, with the members that the first node of --addr is configured with",
+		Short: "Initialize a new ledger group; the first node of --addr supplies the list of members",
 		Long: "Initialize a new ledger group. All members must be running, reachable and empty. You can repeat the\n" +
 			"command until it succeeds.\n\n" +
 			"Never use it for an existing group that has lost members. A node that has lost its disk rejoins by\n" +

@@ -26,7 +26,7 @@ func (a *app) ledgerMemberCommand() *cobra.Command {
 	remove := a.memberCommand("remove ID", "n0", "Remove a member; if it is the leader, it first hands leadership over",
 		func(ctx context.Context, m *memberChanges, args []string) error { return m.remove(ctx, args[0], yes) })
 	replace := a.memberCommand("replace OLD_ID NEW_ID ADDRESS", "n0 n3 10.0.0.4:20911",
-		"Replace a member with a new node, once that has caught up; repeat the command after an interruption",
+		"Add a new node, and remove a member once the node has caught up; repeat it after an interruption",
 		func(ctx context.Context, m *memberChanges, args []string) error {
 			return m.replace(ctx, args[0], args[1], args[2], yes)
 		})

@@ -15,7 +15,8 @@ func (a *app) ledgerPurgeCommand() *cobra.Command {
 		Use:   "purge --before INDEX",
 		Short: "Remove the entries before an index on all members",
 		Long: "Remove the entries before an index on all members. It cannot be undone: there is no snapshot, and a reader\n" +
-			"below the index gets an error. Only committed entries can go. Disk space is freed by whole files.\n\n" +
+			"below the index gets an error. Only committed entries can be removed. Disk space is freed in\n" +
+			"whole files.\n\n" +
 			"It works with full disks and without a leader; name all nodes with --addr then. A member that is down purges\n" +
 			"when it is back. To purge by age or size, set fileReservedTime or maxLogSize in the nodes' configuration.",
 		Example: "  tandemctl ledger purge --before 100000",
@@ -49,9 +50,11 @@ func (a *app) ledgerPurge(ctx context.Context, before int64, yes bool) error {
 			return err
 		case done.GetFirstIndex() < done.GetFloor():
 			return a.result(done,
-				"the floor is %d; the leader keeps the entries from %d on until its followers have them",
+				"the entries before %d will be purged; "+
+					"the leader keeps the entries from %d on until its followers have them",
 				done.GetFloor(), done.GetFirstIndex())
 		}
-		return a.result(done, "the floor is %d; the log begins at %d", done.GetFloor(), done.GetFirstIndex())
+		return a.result(done, "the entries before %d are purged; the log begins at %d",
+			done.GetFloor(), done.GetFirstIndex())
 	})
 }

@@ -21,7 +21,7 @@ func TestLedgerPurge(t *testing.T) {
 		{"n\n", "purge --before 3", exitFailed, "The log has the entries 0 to 4.\nRemove those before 3 on all members"},
 		{"", "purge --before 6 -y", exitFailed, "only committed entries can be purged"},
 		{"", "get --raw --max 1", exitOK, "x 1\n"},
-		{"y\n", "purge --before 3", exitOK, "the floor is 3; the log begins at 3\n"},
+		{"y\n", "purge --before 3", exitOK, "the entries before 3 are purged; the log begins at 3\n"},
 		{"", "purge --before 2 -y -o json", exitOK, `{"floor":"3","firstIndex":"3"}`},
 		{"", "get --raw --max 1", exitOK, "x 4\n"},
 		{"", "get 1", exitFailed, "first=3"},

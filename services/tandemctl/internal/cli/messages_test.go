@@ -142,7 +142,8 @@ func TestPutWithoutAMaster(t *testing.T) {
 		}
 		return r
 	}
-	if r := put(); !strings.Contains(r.err, "no node takes sends: A is a slave without a link to B, B is a slave\n") || !strings.Contains(r.err, "without it, "+offer+" makes a node the master\n") {
+	if r := put(); !strings.Contains(r.err, "no node takes sends: A is a slave without a link to B, B is a slave\n") ||
+		!strings.Contains(r.err, "without automatic failover, "+offer+" makes a node the master\n") {
 		t.Errorf("slaves only: %s", r.err)
 	}
 	follows(storagev1.LinkState_LINK_STATE_IN_SYNC)
@@ -167,7 +168,7 @@ func TestPutErrors(t *testing.T) {
 		"tandemctl: no node takes sends: ADDR is a slave\n  -> `tandemctl status` shows each node's role and what keeps it from being master\n"+
 			"  -> with automatic failover the broker group elects a master by itself, if a node has all confirmed\n"+
 			"     messages\n"+
-			"  -> without it, `tandemctl promote NODE` makes a node the master\n", s.Addr())
+			"  -> without automatic failover, `tandemctl promote NODE` makes a node the master\n", s.Addr())
 	s.SetMaster(true, "")
 	s.OnPut(func(*client.Message) (storagev1.PutStatus, error) {
 		return 0, errdefs.Invalid("message.topic", "is bad")
@@ -208,7 +209,8 @@ func TestGet(t *testing.T) {
 	ctl(t, s.Addr(), "", "get", "--topic", "demo", "--filter", "t1", "--raw").want(t, exitOK, "body 1\nbody 3\n", "")
 	ctl(t, s.Addr(), "", "get", "--topic", "demo", "--from", "next").want(t, exitOK, "", "no messages there\n")
 	ctl(t, s.Addr(), "", "get", "--topic", "demo", "--queue", "0", "--from", "9").want(t, exitFailed, "",
-		"tandemctl: queue 0 of demo has no offset 9\n  -> read from 0 to 3\n  -> `tandemctl queues` and `tandemctl status` show what there is\n")
+		"tandemctl: queue 0 of demo has no offset 9\n  -> read from 0 to 3\n"+
+			"  -> `tandemctl queues` and `tandemctl status` show which offsets exist\n")
 	ctl(t, s.Addr(), "", "get", "--topic", "demo", "--queue", "7").want(t, exitFailed, "",
 		"tandemctl: topic demo has no queue 7 with messages\n  -> leave --queue out for all, or see `tandemctl queues --topic demo`\n")
 	ctl(t, s.Addr(), "", "get", "--topic", "dmeo").want(t, exitFailed, "",
@@ -280,7 +282,8 @@ func TestTailFromBehindTheEnd(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{})
 	fill(t, s, 1)
 	ctl(t, s.Addr(), "", "tail", "--topic", "demo", "--from", "9").want(t, exitFailed, "",
-		"tandemctl: the queue offset is outside of the queue (address=ADDR, max=1)\n  -> `tandemctl queues` and `tandemctl status` show what there is\n", s.Addr())
+		"tandemctl: the queue offset is outside of the queue (address=ADDR, max=1)\n"+
+			"  -> `tandemctl queues` and `tandemctl status` show which offsets exist\n", s.Addr())
 }
 
 func TestTailSaysThatItWaits(t *testing.T) {

@@ -183,7 +183,7 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 	var durable bool
 	cmd := &cobra.Command{
 		Use:     "commit --group GROUP --topic TOPIC --queue N --offset N",
-		Short:   "Commit the offset of one queue, unless its present offset is higher",
+		Short:   "Commit a consumer group's offset in one queue, unless the present offset is higher",
 		Example: "  tandemctl offset commit --group billing --topic orders --queue 0 --offset 1200",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -231,10 +231,10 @@ func (a *app) offsetResetCommand() *cobra.Command {
 	var f resetFlags
 	cmd := &cobra.Command{
 		Use:   "reset --group GROUP --topic TOPIC (--to PLACE | --time TIME)",
-		Short: "Reset the offsets of a consumer group, after showing what changes and asking",
+		Short: "Move a consumer group to an earlier or a later position in a topic",
 		Long: "Set the offsets of a consumer group in all queues of a topic, or in one queue. The command first\n" +
-			"shows what would change. Running consumers jump to the new offsets within seconds, and offline\n" +
-			"consumers do so when they reconnect.\n\n" +
+			"shows what would change, and asks for confirmation. Running consumers jump to the new offsets within\n" +
+			"seconds, and offline consumers do so when they reconnect.\n\n" +
 			"A lite group is reset in all lite topics of its parent topic, or with --lite-topic in one.",
 		Example: "  tandemctl offset reset --group billing --topic orders --to first\n" +
 			"  tandemctl offset reset --group billing --topic orders --queue 3 --to 1200 --yes\n" +

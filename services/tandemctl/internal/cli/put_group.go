@@ -39,7 +39,8 @@ func (a *app) groupOf(ctx context.Context, c *client.Client, acks int32) *group 
 	}
 	return &group{
 		what: fmt.Sprintf("%s connected to the master so far, %s asks for %d", are(int(known), "slave"), by, acks),
-		next: "`tandemctl status` shows which are there: slaves come by themselves within seconds after a start or a change of the master; else start as many, or ask for fewer with --acks",
+		next: "`tandemctl status` shows the connected slaves. Slaves connect within seconds after a start " +
+			"or a change of the master; if they do not, start the missing slaves, or ask for fewer with --acks",
 	}
 }
 
@@ -54,7 +55,7 @@ func pairOf(master *client.NodeStatus, acks int32) *group {
 			"leave --acks out to accept one copy on the master's disk, or start the slave",
 		}
 	case w.GetAlone():
-		return &group{"the master of this pair has gone on alone since", "send the message again"}
+		return &group{"the master of this pair now confirms without its slave", "send the message again"}
 	case w.GetReason() != "":
 		return &group{
 			"the master cannot go on alone without its witness " + w.GetAddress() + " (" + w.GetReason() + ")",

@@ -8,7 +8,7 @@ import (
 )
 
 const untracedAdvice = "the nodes need an exporter (telemetry.tracesExporter, or `playground --traces`), " +
-	"and another sampler than always_off"
+	"and a sampler other than always_off"
 
 // inTrace returns the context of the next send. With --trace, all sends join the trace that the first one has begun.
 func (t *tally) inTrace(ctx context.Context) context.Context {

@@ -34,7 +34,7 @@ func (a *app) rollbackReplayCommand() *cobra.Command {
 	var f replayFlags
 	cmd := &cobra.Command{
 		Use:   "replay NODE NAME",
-		Short: "Send the messages of a truncated range to the master again",
+		Short: "Resend the messages that a failover has truncated from a node's commit log",
 		Long: "Send the messages of a truncated range again, in their order, " +
 			"to the master that NODE knows. They become\n" +
 			"new messages with new offsets, and keep their topic, queue, properties and birth time. Each gets the\n" +

@@ -28,7 +28,7 @@ func (a *app) retireCommand() *cobra.Command {
 	var f retireFlags
 	cmd := &cobra.Command{
 		Use:   "retire BROKER",
-		Short: "Stop the sends to a broker group, show what still waits there, and say when it can be removed",
+		Short: "Drain a broker group: stop sends, show its unconsumed messages, and say when it can be removed",
 		Long: "Stop the sends to a broker group. Its topics become read-only, and no new topics are created there.\n" +
 			"Producers that still have the old route lose no send, because that route stays valid for\n" +
 			"routeGraceTime of config sync (45s). Consumers continue, and delayed messages and retries are still\n" +

@@ -258,8 +258,8 @@ func importWarning(r *configsyncv1.ImportRightsResponse, age string) string {
 		return fmt.Sprintf("the export %s, and is older than the accounts of this cluster by %s, which the import can undo.",
 			age, human.Plural(int(later), "change")) + check
 	case r.GetHomeWasEmpty():
-		return "the export " + age + ". The home has no accounts to compare it with, so the import undoes all newer " +
-			"changes, if there were any." + check
+		return "the export " + age + ". The cluster has no accounts to compare it with, " +
+			"so the import undoes all newer changes, if there were any." + check
 	}
 	return ""
 }

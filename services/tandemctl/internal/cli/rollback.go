@@ -32,7 +32,7 @@ func (a *app) rollbackCommand() *cobra.Command {
 func (a *app) rollbackListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
-		Short:   "List the truncated ranges that each node of --addr keeps",
+		Short:   "List the ranges that failovers have truncated from the commit log of each node of --addr",
 		Example: "  tandemctl rollback list --addr 10.0.0.1:10911,10.0.0.2:10911",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.rollbackList(cmd.Context()) },
@@ -104,7 +104,7 @@ func (a *app) rollbackShowCommand() *cobra.Command {
 	var f showFlags
 	cmd := &cobra.Command{
 		Use:   "show NODE NAME",
-		Short: "Print the messages of a truncated range, or copy its raw bytes",
+		Short: "Print the messages of a range that a failover has truncated, or copy its raw bytes",
 		Long: "Print the messages of a truncated range, with the offsets that they had. A range may begin or end in\n" +
 			"the middle of a record. Such a part is left out, and reported on stderr.",
 		Example: "  tandemctl rollback show 10.0.0.1:10911 4096-8192-3\n" +

@@ -139,7 +139,8 @@ demo   2      0      1     1
 	ctl(t, s.Addr(), "", "flush", "-o", "json").want(t, exitOK, `{"address":"ADDR","flushedOffset":"20"}`+"\n", "", s.Addr())
 	ctl(t, s.Addr(), "", "range", "--from", "3", "--to", "12").want(t, exitOK, "lohellohe", "")
 	ctl(t, s.Addr(), "", "range", "--from", "30").want(t, exitFailed, "",
-		"tandemctl: the offset is outside of the log (address=ADDR, end=20, first=0, offset=30)\n  -> `tandemctl queues` and `tandemctl status` show what there is\n", s.Addr())
+		"tandemctl: the offset is outside of the log (address=ADDR, end=20, first=0, offset=30)\n"+
+			"  -> `tandemctl queues` and `tandemctl status` show which offsets exist\n", s.Addr())
 }
 
 func TestRangeFile(t *testing.T) {

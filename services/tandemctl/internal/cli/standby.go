@@ -31,14 +31,14 @@ func (a *app) standbyCommand() *cobra.Command {
 		Example: "  tandemctl standby switch dr-0:10911\n  tandemctl standby switch mq-0:10911 --yes",
 	}), a.siteCommand(storagev1.SiteAction_SITE_ACTION_REJOIN, "Let the site of %s copy the other site?", &cobra.Command{
 		Use:   "rejoin NODE",
-		Short: "Let a fenced site copy the site that has taken over",
+		Short: "Let the site that a takeover has shut out (fenced) copy the site that now serves",
 		Long: "Let the fenced site of NODE copy the other site, which keeps the master. Messages that only the fenced\n" +
 			"site has are truncated and kept, and `tandemctl rollback list` shows them. Its topics, offsets and\n" +
 			"accounts are replaced.",
 		Example: "  tandemctl standby rejoin mq-0:10911",
 	}), a.siteCommand(storagev1.SiteAction_SITE_ACTION_UNFENCE, "Lift the fence, and make %s the master?", &cobra.Command{
 		Use:   "unfence NODE",
-		Short: "Let the fenced nodes serve again with their own data, and give up the standby's data",
+		Short: "Undo a standby's takeover: the regular nodes serve their own data again, not the standby's",
 		Long: "Lift the fence of a broker group's nodes, and make NODE their master. Use it if the standby was\n" +
 			"promoted by mistake, or was lost while it served. The nodes go on with the data that they have. The\n" +
 			"standby is fenced as soon as it reaches them.",

@@ -98,7 +98,7 @@ func (a *app) layout(ctx context.Context) (admin.Layout, error) {
 		n.Storages = bare(t.addresses)
 	}
 	for _, addr := range l.Unplaced { // no failure: lists of one group with a dead node must go on working
-		sayf(a.errOut, "! %s does not answer, and is no node that %s knows: this covers %[2]s only\n",
+		sayf(a.errOut, "! %s does not answer, and is not a known node of %s: the command covers %[2]s only\n",
 			addr, l.Brokers[0].Name)
 		a.advise("if it is a node of another broker group, write it as NAME/" + addr + ", or give --cluster")
 	}

@@ -45,7 +45,7 @@ func (a *app) topicCommand() *cobra.Command {
 			"  tandemctl topic update orders --dedup-window 2m\n"+
 			"  tandemctl topic update orders --retention 365d\n"+
 			"  tandemctl topic update orders --perm r --create"),
-		k.remove("Remove a topic and its consumer offsets; its messages stay, and consumer groups start after them",
+		k.remove("Remove a topic and its consumer offsets; its messages stay stored, but consumer groups skip them",
 			new(admin.ChangeOptions)),
 	)
 	return cmd
@@ -101,7 +101,7 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.perm, "perm", "rw", "`permission`: rw, r, w, - for none, or RocketMQ's number")
 	fs.StringVar(&f.filter, "filter-type", "SINGLE_TAG", "`type` of tags: SINGLE_TAG or MULTI_TAG")
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "`bits` of RocketMQ's topicSysFlag: 1 is FLAG_UNIT, and 2 is FLAG_UNIT_SUB")
-	fs.BoolVar(&f.order, "order", false, "keep all queues in the route during an outage, as for --type FIFO")
+	fs.BoolVar(&f.order, "order", false, "keep offering all queues to producers during an outage, as for --type FIFO")
 	fs.StringArrayVar(&f.attributes, "attribute", nil,
 		"RocketMQ 5 attribute as `name=value`; may be repeated; an update removes all other attributes except the type")
 	fs.StringVar(&f.window, windowFlag, "",

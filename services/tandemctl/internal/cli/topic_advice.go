@@ -28,7 +28,8 @@ func (a *app) adviseOnTopic(cmd *cobra.Command, c reach, done changedEntry[*conf
 		return
 	}
 	if kind := t.GetAttributes()["message.type"]; kind != "" && kind != "NORMAL" && !warns(admin.WarnAttributeKept) {
-		a.advise("message.type=" + kind + " holds for clients of the proxy; other sends are not refused for it")
+		a.advise("message.type=" + kind + " is enforced only for clients of the proxy; " +
+			"direct sends to a storage are not checked")
 	}
 	a.adviseOnRetention(cmd, done)
 	a.adviseOnWindow(cmd, c, done)

@@ -16,7 +16,7 @@ func TestDedupWindow(t *testing.T) {
 		code             int
 		attributes, says string
 	}{
-		{"create t --dedup-window 1m --attribute " + fifo, exitOK, "dedup.window=1m " + fifo, "holds for clients"},
+		{"create t --dedup-window 1m --attribute " + fifo, exitOK, "dedup.window=1m " + fifo, "enforced only for"},
 		{"update t --dedup-window 2m", exitOK, "dedup.window=2m " + fifo, ""},
 		{"update t --perm r", exitOK, "dedup.window=2m " + fifo, ""},
 		{"update t --dedup-window 0", exitOK, fifo, ""},

@@ -33,7 +33,8 @@ func (a *app) waitFor(cmd *cobra.Command, what string, every time.Duration, try 
 		}
 		if !said && time.Since(began) > patience {
 			said = true
-			sayf(a.errOut, "waiting until %s; Ctrl-C stops, and without --wait it shows what is missing\n", what)
+			sayf(a.errOut, "waiting until %s; press Ctrl-C to stop, "+
+				"and run the command without --wait to see what is missing\n", what)
 		}
 		if !backoff.Sleep(ctx, every) {
 			return context.Canceled
