@@ -62,7 +62,7 @@ func TestEveryWordHasItsName(t *testing.T) {
 		t.Errorf("%d names for %d types, %d texts for %d reasons", len(typeNames), lastType, len(reasonTexts), NumReasons)
 	}
 	if got := CommitAnswer.String() + ", " + MessageType(200).String() + ", " + NotVoter.String() + ", " + Reason(200).String(); got !=
-		"COMMIT_ANSWER, ?, node has not caught up yet, ?" {
+		"COMMIT_ANSWER, ?, the node may not vote or be elected at present, ?" {
 		t.Error(got)
 	}
 }
