@@ -35,7 +35,8 @@ func (c *Core) resetElection() {
 }
 
 // leaderAlive reports whether this node leads, or may have heard from a leader within ElectionMin. It refuses to vote
-// during that time, because the leader's lease assumes that no other leader can be elected.
+// during that time, because the leader's lease assumes that no other leader can be elected. The exception is an
+// election that the leader has asked for (Message.Force).
 func (c *Core) leaderAlive() bool {
 	return c.role == Leader || c.now < c.leaderSeen+c.cfg.ElectionMin
 }

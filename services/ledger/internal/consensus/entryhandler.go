@@ -28,8 +28,8 @@ func (c *Core) contradicted(at raft.Mark) bool {
 }
 
 // nearest returns the last local entry that the leader may have too, given that the leader has the entry at. That is
-// the last entry whose index and term exceed neither at.Index nor at.Term. If that entry lies before the commit index,
-// nearest returns the last committed entry instead, because every leader must have that one.
+// the last entry whose index is at most at.Index and whose term is at most at.Term. If that entry lies before the
+// commit index, nearest returns the last committed entry instead, because every leader must have that one.
 func (c *Core) nearest(at raft.Mark) raft.Mark {
 	near := c.log.Floor(at)
 	if near.Index < c.committed {

@@ -95,8 +95,9 @@ func (c *Core) Bootstrapped(id uint64) (h raft.HardState, ok bool) {
 	return h, true
 }
 
-// Begin makes an empty node a member of a group. h is the hard state that Bootstrapped or Enlisted has returned, and
-// the caller must have saved it. The node then grants no vote for ElectionMin, as after a start.
+// Begin gives an empty node the hard state h, which Bootstrapped or Enlisted has returned. The caller must have saved
+// it. An enlisted node becomes a member only later, when the leader adds it. After Begin, the node grants no vote for
+// ElectionMin, as after a start.
 func (c *Core) Begin(now raft.Ticks, h raft.HardState) {
 	c.clock(now)
 	c.hard, c.leaderSeen = h, c.now

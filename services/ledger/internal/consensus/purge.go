@@ -2,15 +2,14 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// Purgeable says how far a node's log may be purged. An entry that may be purged now may also be purged later, because
-// committed entries stay committed. The driver may therefore purge concurrently with the core, and call Purge
-// afterwards.
+// Purgeable says how far a node's log may be purged. Committed entries stay committed, so Purge still accepts an index
+// up to Limit later on. The driver may therefore purge concurrently with the core, and call Purge afterwards.
 type Purgeable struct {
 	// Limit is the last entry that may be removed. It is the commit index, or NoIndex if Contradicted is set.
 	Limit raft.Index
 	// Copied is the last entry that every active follower has copied, but at most Limit. A follower is active if it has
-	// made progress within Config.ElectionMax. A purge beyond it is safe, but forces such a follower to empty its log
-	// and start again.
+	// made progress within Config.ElectionMax. A purge beyond Copied is safe, but forces such a follower to empty its
+	// log and start again.
 	Copied raft.Index
 	// Floor is the purge floor: an operator has ordered that the entries before this index be purged.
 	Floor raft.Index

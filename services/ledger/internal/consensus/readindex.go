@@ -118,7 +118,8 @@ func (c *Core) confirm() {
 }
 
 // joinRound is called when the leader sends heartbeats. The reads that are not waiting for earlier heartbeats will be
-// confirmed by the answers to these ones, and get the current commit index as their result.
+// confirmed by the answers to these ones, and get the current commit index as their result. joinRound does nothing
+// until the leader has committed an entry of its own term.
 func (c *Core) joinRound() {
 	if c.committed < c.termStart {
 		return

@@ -9,9 +9,9 @@ import (
 // records tracks the members of the group. The newest membership record applies as soon as it is appended, whether it
 // is committed or not.
 type records struct {
-	// held lists the membership records, oldest first: the record that was in effect just before the log's first entry,
-	// and then the records in the log. It is never empty: until a record has been purged, its first element is the list
-	// of initial members (founders).
+	// held lists the membership records, oldest first. It has the record that was in effect just before the log's first
+	// entry, and then the records in the log. It is never empty. Its first element may be the list of initial members
+	// (founders), even if a later record has replaced that list before the log's first entry.
 	held []*raft.Record
 	// founders lists the members that the group began with. They apply until the first membership change. foundersSum
 	// is the hash of their ids.

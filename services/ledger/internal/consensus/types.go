@@ -15,8 +15,8 @@ type Start struct {
 	Committed raft.Index
 	// Floor is the purge floor: an operator has ordered that the entries before this index be purged.
 	Floor raft.Index
-	// Records lists the membership records, oldest first: the last record that was purged from the log, if there is
-	// one, and then the records in the log.
+	// Records lists the membership records, oldest first: the record that was in effect just before the log's first
+	// entry, if the members had changed by then, and then the records in the log.
 	Records []*raft.Record
 	// Learned lists the group's initial members if this node has learned them from a leader, and has saved them (see
 	// Ready.Learned). If it is not nil, it replaces Config.Peers.

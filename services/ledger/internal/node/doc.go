@@ -15,12 +15,14 @@
 //
 //  1. Other goroutines put the peers' messages and the clients' calls into the inbox. It has one queue for Appends
 //     (pushes), one for all other messages (control), and one for calls.
-//  2. The loop takes everything from the inbox, then reads the clock, and passes both to the core. The inputs that
-//     arrive meanwhile form the next round, whose entries share one write.
+//  2. The loop takes everything from the inbox, then reads the clock, and passes both to the core. While a flush is
+//     running, it leaves the Appends in the inbox. The inputs that arrive during a round form the next round, whose
+//     entries share one write.
 //  3. The core returns the resulting work as a Ready. The loop writes to the log, sends the messages, publishes the
 //     commit index, and calls Advance.
-//  4. Publishing advances two watermarks. Anybody may wait on Committed. The callers that have proposed entries wait
-//     on the watermark of the current leadership (Epoch), which fails them if the leadership ends first.
+//  4. Publishing advances the watermark Committed, on which anybody may wait. A leader also advances the watermark of
+//     its current leadership (Epoch). The callers that have proposed entries wait on that one, which fails them if the
+//     leadership ends first.
 //  5. If the Ready asks for a flush, the log is synced. Flushed reports that to the core, which leads to another Ready.
 //
 // With the setting "flush: sync", entries are durable before this node acknowledges them or counts itself for the

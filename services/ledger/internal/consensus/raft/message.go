@@ -49,9 +49,9 @@ const (
 	ReadIndex
 	// ReadIndexAnswer has that index in Index, unless it is a refusal. It repeats the Nonce of the request.
 	ReadIndexAnswer
-	// Rejoin asks a member for its term, and a leader also for its last index. A node that may have lost its disk sends
-	// it to regain its right to vote. A node that may not run for election sends it to learn whether it was removed
-	// from the group. It uses Nonce.
+	// Rejoin asks a member for its term, and a leader also for its last index. A node that may have lost votes or
+	// entries sends it to regain its right to vote. A node that may not run for election sends it to learn whether it
+	// was removed from the group. It uses Nonce.
 	Rejoin
 	// RejoinAnswer reports the member's Term, Leads, Founds and End. It repeats the Nonce of the request.
 	RejoinAnswer
@@ -80,12 +80,12 @@ type Message struct {
 	// group from one surviving node.
 	Generation Generation
 	// PeersSum is a hash (Record.Sum) of the members that the sender's group began with. It lets voters detect that
-	// they were configured with different members. It is 0 if the sender may have lost its disk, if it was added to the
-	// group later, or if the members have changed since the beginning.
+	// they were configured with different members. It is 0 if the sender may have lost votes or entries (see Learner),
+	// if it was added to the group later, or if the members have changed since the beginning.
 	PeersSum uint64
 	// Peers lists, in a Heartbeat, the members that the group began with. A follower that has lost its disk learns them
 	// from it, in case its own configuration is wrong. Peers is set only if the members have never changed, and the
-	// follower may be in that state.
+	// leader cannot rule out such a loss, for example because the follower is silent or its answers have Learner set.
 	Peers *Record
 	// FromKey and ToKey distinguish the sender and the receiver from earlier members with the same ids; see Key. A
 	// request takes ToKey from the sender's membership record. An answer has the keys of its request, swapped.

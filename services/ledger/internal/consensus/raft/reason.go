@@ -65,7 +65,7 @@ var reasonTexts = [...]string{
 	BadProposal:       "the batch is empty, or an entry has an invalid size or kind",
 	PendingFull:       "too many entries are not committed yet",
 	Transferring:      "leadership is being transferred",
-	TransferLag:       "the chosen member is too far behind, does not answer, or cannot vote",
+	TransferLag:       "the chosen member cannot take over now; it may be behind, unreachable, or unable to vote",
 	ReadsFull:         "too many reads are waiting",
 	PurgeUncommitted:  "the purge would remove entries that are not committed",
 	WrongGeneration:   "a recovery of the group has separated the sender's log from this node's log",

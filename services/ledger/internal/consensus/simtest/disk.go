@@ -13,7 +13,8 @@ type disk struct {
 	log       []raft.Entry
 	committed raft.Index
 	floor     raft.Index
-	// record is the last membership record that was purged from the log, or nil if there is none.
+	// record is the membership record that was in effect just before the log's first entry. It is nil if the members
+	// had not changed by then.
 	record  *raft.Record
 	learned *raft.Record
 	// group says which group the data belongs to. Groups are numbered by the bootstraps that created them. The core

@@ -78,7 +78,7 @@ func (w *world) beginAnew() {
 	w.bootstrap(unsettled || w.rng.IntN(2) == 0)
 }
 
-// identity checks that all nodes that consider their group id final (settled) have the same id.
+// identity checks that all nodes of the current group that consider their group id final (settled) have the same id.
 func (c *check) identity(n *node) {
 	if g := n.saved.hard.Group; n.current() && g.Settled && c.settled != g.ID {
 		if c.settled != 0 {

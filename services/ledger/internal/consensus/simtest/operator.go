@@ -54,8 +54,8 @@ func (w *world) operate() {
 	w.after(1+w.rng.Int64N(24), w.operate)
 }
 
-// raiseFloor simulates an operator's order to purge the entries before some committed index, which is called the floor.
-// Any member accepts such an order, not only the leader.
+// raiseFloor simulates an operator's order to purge committed entries. The order names the first index to keep, which
+// is called the floor. Any member accepts such an order, not only the leader.
 func (n *node) raiseFloor() {
 	floor := n.core.Purgeable().Limit + 1 - raft.Index(n.w.rng.IntN(8))
 	n.w.stats.Floors++

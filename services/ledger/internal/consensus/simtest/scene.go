@@ -46,8 +46,8 @@ func (w *world) ambush(n *node, a action) {
 	w.net.usual()
 	w.quiet = w.now + 3*electMax // Pause the writes, because a node that has missed entries would not be elected.
 	if w.uneven {
-		// Node 1 has longer election timeouts, and so a longer lease, which is the harder case. These timeouts also
-		// keep it from winning elections, so make it the leader by a transfer.
+		// Node 1 has longer election timeouts, and so a longer lease, which is the harder case. With these timeouts it
+		// hardly ever wins an election, so make it the leader by a transfer.
 		w.transferTo(w.nodes[1], action{})
 	}
 	w.after(24, func() { w.ambushFrom(cmp.Or(w.leader(), l), n, a) })
