@@ -32,7 +32,7 @@
 // If the disk is full, Run waits for space. Any other error of the queues ends Run.
 //
 // A new message gets its queue offset from the queues. So after a start or a truncation, the node waits until the
-// queues are up to date. They do not wait for any Index. Each Index has a Feed, which passes the records up to the
+// queues are up to date. It does not wait for any Index. Each Index has a Feed, which passes the records up to the
 // Dispatched watermark to the index, as the line below shows. The Feed also truncates the index, drops old data and
 // retries in the background. Readers use Feed.Read, which never shows them an index that is behind or wrong. To add an
 // index, write a subpackage and register it with Dispatcher.Add.

@@ -48,7 +48,8 @@ type MasterOptions struct {
 	// BatchSize is the largest frame body for RocketMQ's slaves, and for Tandem's slaves that have not asked for larger
 	// frames (haTransferBatchSize). The default is 32 KiB.
 	BatchSize int
-	// MaxFrame is the largest frame body that a Tandem slave can ask for. The default is 256 KiB.
+	// MaxFrame is the largest frame body that the master agrees to when a Tandem slave asks for more than BatchSize.
+	// The default is 256 KiB.
 	MaxFrame int
 	// MaxSlaves limits the number of slaves. It counts the connected slaves, and the slaves that have been granted a
 	// token for connecting and have not used it yet. The default is 16, and the maximum is 64.

@@ -119,8 +119,8 @@ func (s *session) isNeeded(end int64) bool {
 }
 
 // sendWithinQuota sends a portion of the next n bytes, or waits a moment for the quota. As in RocketMQ, a slave whose
-// quota is used up gets an empty frame. That frame keeps the link alive, and tells the slave that the following pause
-// is caused by the quota.
+// quota is used up gets an empty frame. That frame keeps the link alive, and a slave that is behind counts the
+// following pause as a wait for the quota.
 func (s *session) sendWithinQuota(n int64) error {
 	limiter, from, now := s.pacer.limiter, s.out.Pos(), time.Now()
 	n = min(n, s.pacer.portion)

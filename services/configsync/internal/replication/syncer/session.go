@@ -211,8 +211,9 @@ func (se *session) syncTable(
 		case !k.IsOffsetTable():
 			err = table.ErrOtherContent.With("kind", k)
 		case st.recordMismatch(own.Version(), own.ContentHash()):
-			// An earlier round has found the same difference, and has merged the master's offsets. A merge keeps the
-			// higher offset, so what still differs is higher on this node. The master fetches those offsets itself.
+			// An earlier round has found a difference for the same local table, and has tried to merge the master's
+			// offsets. A merge keeps the higher offset, so what still differs is taken to be higher on this node. The
+			// master fetches those offsets itself if it lists this node among its peers.
 			st.RecordSuccess(ResultUnchanged)
 		default:
 			err = se.fetchAndMerge(ctx, k, nil)
