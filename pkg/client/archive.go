@@ -17,8 +17,8 @@ var ErrArchiveUnavailable = errdefs.New(errdefs.Unavailable, "ARCHIVE_UNAVAILABL
 // where its archive begins.
 func Oldest(q *Queue) int64 { return q.GetMinQueueOffset() - q.GetArchived() }
 
-// GivenUpPast is the result of Admin.GiveUpArchivedPast. It says how many bytes of the archived log the master no
-// longer tries to read.
+// GivenUpPast is the result of Admin.GiveUpArchivedPast. It has the size in bytes of the parts of the archived log in
+// which messages are given up. After a dry run, it has the size that a real call would report.
 type GivenUpPast = storagev1.GiveUpArchivedPastResponse
 
 // GiveUpArchivedPast tells the master to give up the archived messages that it cannot find, so that consumers skip them

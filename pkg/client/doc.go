@@ -48,8 +48,9 @@
 //	                └─ certainly not stored (or Resend): next stream, next master
 //
 // The arrows show the path of a message. Send queues it, and Run sends it to the master. When the answer comes, the
-// message's callback runs. If the message is certainly not stored, or if Resend is set and the outcome is unknown, the
-// message returns to the queue and is sent on a new stream.
+// message's callback runs. If the stream fails, the message returns to the queue and is sent on a new stream, provided
+// that it is certainly not stored or that Resend is set. A message that the master refuses for good is not sent again,
+// and its callback gets the error.
 //
 // MaxInFlight and MaxInFlightBytes limit the waiting and the unanswered messages together. Send blocks at these limits.
 //

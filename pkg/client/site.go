@@ -11,9 +11,10 @@ import (
 type SiteChanged = storagev1.ChangeSiteResponse
 
 // ChangeSite is for a broker group that has two sites: its regular nodes, and a standby that keeps a copy elsewhere for
-// disaster recovery. Only one site serves clients at a time. Depending on action, ChangeSite moves the master to this
-// node's site, or brings back a site that was fenced (shut out) when the other site took over. storagev1.SiteAction
-// describes the actions. depose allows SITE_ACTION_UNFENCE even though the standby still accepts writes.
+// disaster recovery. Normally only one site serves clients at a time. Depending on action, ChangeSite moves the master
+// to this node's site, or brings back a site that was fenced (shut out) when the other site took over.
+// storagev1.SiteAction describes the actions. depose allows SITE_ACTION_UNFENCE even though the standby still accepts
+// writes.
 //
 // Call ChangeSite at a node of the site that does not have the master, and give ctx a deadline of about 30 seconds. It
 // is safe to repeat the call.
