@@ -121,19 +121,24 @@ type tableState struct {
 
 	mu sync.Mutex // guards the following
 	// The local offsets had this version and sum when they last differed from the master's, whose full table was then
-	// fetched.
+	// merged.
 	versionAtMismatch  entry.Version
 	checksumAtMismatch uint64
 }
 
-// recordMismatch records that the offsets differ from the master's, and reports whether that was known for this version
-// and sum.
-func (k *tableState) recordMismatch(v entry.Version, sum uint64) bool {
+// mismatchMerged reports whether the master's offsets have been merged because the local offsets with this version and
+// sum differed from them.
+func (k *tableState) mismatchMerged(v entry.Version, sum uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	known := k.versionAtMismatch == v && k.checksumAtMismatch == sum
+	return k.versionAtMismatch == v && k.checksumAtMismatch == sum
+}
+
+// recordMismatchMerged records such a merge.
+func (k *tableState) recordMismatchMerged(v entry.Version, sum uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	k.versionAtMismatch, k.checksumAtMismatch = v, sum
-	return known
 }
 
 // State returns the replication status of one table.

@@ -210,13 +210,15 @@ func (se *session) syncTable(
 		switch own := se.syncer.tables.Snapshot(k); {
 		case !k.IsOffsetTable():
 			err = table.ErrOtherContent.With("kind", k)
-		case st.recordMismatch(own.Version(), own.ContentHash()):
-			// An earlier round has found a difference for the same local table, and has tried to merge the master's
-			// offsets. A merge keeps the higher offset, so what still differs is taken to be higher on this node. The
-			// master fetches those offsets itself if it lists this node among its peers.
+		case st.mismatchMerged(own.Version(), own.ContentHash()):
+			// An earlier round has found a difference for the same local table, and has merged the master's offsets.
+			// A merge keeps the higher offset, so what still differs is taken to be higher on this node. The master
+			// fetches those offsets itself if it lists this node among its peers.
 			st.RecordSuccess(ResultUnchanged)
 		default:
-			err = se.fetchAndMerge(ctx, k, nil)
+			if err = se.fetchAndMerge(ctx, k, nil); err == nil {
+				st.recordMismatchMerged(own.Version(), own.ContentHash())
+			}
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
 		err = errPeerTableBroken.With("kind", k)

@@ -215,3 +215,52 @@ func (mutePeer) Check(
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
+
+// unfetchablePeer leads, has other consumer offsets than the caller, and fails each transfer.
+type unfetchablePeer struct {
+	steadyPeer
+
+	fetches *atomic.Int32
+}
+
+func (p unfetchablePeer) Check(
+	ctx context.Context, req *configsyncv1.CheckRequest, _ ...grpc.CallOption,
+) (*configsyncv1.CheckResponse, error) {
+	resp, err := p.steadyPeer.Check(ctx, req)
+	for _, c := range resp.GetKinds() {
+		if c.GetKind() == KindToProto(entry.ConsumerOffsets) {
+			c.Result = configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT
+		}
+	}
+	return resp, err
+}
+
+func (p unfetchablePeer) Fetch(
+	context.Context, *configsyncv1.FetchRequest, ...grpc.CallOption,
+) (grpc.ServerStreamingClient[configsyncv1.FetchResponse], error) {
+	p.fetches.Add(1)
+	return nil, errBadAnswer
+}
+
+// versionedTables have a version, as after an earlier transfer.
+type versionedTables struct{ ownTables }
+
+func (*versionedTables) Snapshot(k entry.Kind) *table.Table { return table.New(k).WithStateVersion(1) }
+
+func TestOffsetsThatDifferAreFetchedAgainAfterAFailure(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var fetches atomic.Int32
+		o := Options{Peers: []string{"peer:1"}}
+		s := New(o, &versionedTables{}, func(string) (configsyncv1.ConfigSyncServiceClient, error) {
+			return unfetchablePeer{fetches: &fetches}, nil
+		})
+		go func() { _ = s.Follow(t.Context()) }()
+		for range 2 {
+			synctest.Wait()
+			testkit.Must(t, s.SyncNow(t.Context()))
+		}
+		if state := s.State(entry.ConsumerOffsets); fetches.Load() < 2 || state.InSync {
+			t.Errorf("after %d failed fetches: %+v", fetches.Load(), state)
+		}
+	})
+}
