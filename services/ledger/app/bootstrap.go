@@ -21,14 +21,14 @@ import (
 // Errors of a bootstrap.
 var (
 	errGroupExists = errdefs.New(errdefs.FailedPrecondition, "GROUP_EXISTS",
-		"a member has taken part in a group already; nothing was changed").
-		WithRemedy("a node that lost its disk needs no bootstrap: start it, it catches up from the others")
+		"a node is not empty: it has already been a member of a ledger group; nothing was changed").
+		WithRemedy("a node that lost its disk needs no bootstrap: start it, and it copies the log from the others")
 	errClaimed = errGroupExists.WithMsg("a node of an existing group takes it for a member; nothing was changed").
 			WithRemedy("to keep that group's entries see `ledger recover -h`; to give them up, stop its nodes first")
 	errWrongMember = errdefs.New(errdefs.FailedPrecondition, "WRONG_MEMBER",
 		"another node answers at the address of a member; nothing was changed").
 		WithRemedy("compare selfId and group there with `peers` here")
-	errTwoBootstraps = errGroupExists.WithMsg("it is a voter of another bootstrap, and has no entries").
+	errTwoBootstraps = errGroupExists.WithMsg("another bootstrap has made the node a voter; it has no entries").
 				WithRemedy("start it with an empty folder")
 )
 

@@ -140,8 +140,10 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 	case s.Key != 0 && s.Term == 0:
 		return "the node waits to be added to its group", "repeat `tandemctl ledger member add`"
 	case s.OtherPeers != "":
-		return fmt.Sprintf("the node gets no vote, as %s counts with other members than its `peers`", s.OtherPeers),
-			"give it the `peers` of the others; with a leader of this release it learns them by itself"
+		return fmt.Sprintf("the node cannot regain its vote, because it and %s were configured with different members",
+				s.OtherPeers),
+			"give this node the same `peers` as the other members; " +
+				"if the leader runs this release, the node learns the members by itself"
 	case a.claimedBy() != "":
 		return fmt.Sprintf("the node is empty, and %s takes it for a member of an existing group", a.claimedBy()),
 			"do not bootstrap: it joins as soon as that group has a leader. " + lostMajority
@@ -161,8 +163,9 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 		}
 		return reason, remedy
 	case s.Founding:
-		return "the recovered group waits for its members",
-			"start the recovered node, and all others on empty folders; keep their old ones. " +
+		return "the group was recovered from one node, and waits until a majority has copied that node's log",
+			"start the recovered node; move the data folders of all other members aside, " +
+				"and start those members with empty folders. " +
 				"If the recovered node is lost, compare all folders and recover again: `ledger recover -h`"
 	case s.Leader == "":
 		return "no leader is known",

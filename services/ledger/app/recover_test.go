@@ -118,7 +118,9 @@ func TestOldMajorityComesBack(t *testing.T) {
 	}
 	c.put(g[1:], "lost too")
 	for _, s := range g[1:] {
-		s.await("the news", func(st *ledgerv1.StatusResponse) bool { return strings.Contains(st.GetReason(), "was recovered") })
+		s.await("the news", func(st *ledgerv1.StatusResponse) bool {
+			return strings.Contains(st.GetReason(), "was recovered:")
+		})
 	}
 	_, err := g[0].ledger().Append(t.Context(), &ledgerv1.AppendRequest{Body: []byte("early")})
 	wantReason(t, "an append before the others have joined", err, "GROUP_INCOMPLETE")
@@ -342,7 +344,7 @@ func TestAdviceAfterTwoRecoveries(t *testing.T) {
 	if older.app.node.Soft().Generation.After(newer.app.node.Soft().Generation) { // both in one millisecond
 		older, newer = newer, older
 	}
-	if st := older.awaitReason("was recovered"); !strings.Contains(st.GetRemedy(), "compare their folders") {
+	if st := older.awaitReason("was recovered:"); !strings.Contains(st.GetRemedy(), "compare their folders") {
 		t.Errorf("%v", st)
 	}
 	startEmpty(newer, g[2])

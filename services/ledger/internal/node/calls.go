@@ -101,8 +101,9 @@ func (p *Proposal) Wait(ctx context.Context) error { return p.mark.Wait(ctx, int
 func (p *Proposal) Committed() bool { return p.mark.Load() >= int64(p.Last) }
 
 // Propose appends entries to the leader's log, either all or none, and fills in their indexes and terms. The node takes
-// ownership of the payloads, which must include their headers. If Propose returns ctx's error, the entries may or may
-// not have been appended. After any other error they were not appended.
+// ownership of the payloads. Each payload must begin with the log's entry header, which the caller makes with entry.New
+// or entry.Prepare. The log later writes the index, the term and the position into that header. If Propose returns
+// ctx's error, the entries may or may not have been appended. After any other error they were not appended.
 func (n *Node) Propose(ctx context.Context, entries []raft.Entry) (Proposal, error) {
 	return n.ProposeIn(ctx, raft.NoTerm, entries)
 }

@@ -43,7 +43,8 @@ func (n *Node) learnPurges(now raft.Ticks) error {
 	n.core.RaiseFloor(n.Purgeable().Floor)
 	last := n.log.First() - 1
 	if _, why := n.core.Purge(now, last); why != raft.OK {
-		return fmt.Errorf("%w: the log was purged up to index %d: %v", errFatal, last, why)
+		return fmt.Errorf("%w: the entries up to index %d are gone from the log, "+
+			"but the consensus core refuses that purge: %v", errFatal, last, why)
 	}
 	return nil
 }

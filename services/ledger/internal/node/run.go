@@ -175,7 +175,8 @@ func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 		if err := n.retryWhileFull(ctx, func() error { return n.log.SaveLearned(r.Learned) }); err != nil {
 			return fmt.Errorf("save the members: %w", err)
 		}
-		n.o.Log.WarnContext(ctx, "the leader names other members than `peers`, and those count", "members", r.Learned.Members)
+		n.o.Log.WarnContext(ctx, "this node uses the leader's list of members, which differs from `peers`",
+			"members", r.Learned.Members)
 	}
 	if r.HardState != nil {
 		if n.o.Async && r.HardState.Voter && !n.Soft().Voter {
