@@ -227,11 +227,13 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	return m.callActor(ctx, linkStarted{p.NextLineage, a.PathToMaster})
 }
 
-// checkNoDelayedMessageLost returns errFullResync if truncating the log at the offset to would lose a delayed message.
-// When such a message is due, it is delivered by appending a copy to the log. If the truncation removes that copy, the
-// message has to be delivered again from its original record. This node may already have removed the file with that
-// record, and could then never deliver the message as a master. Copying the followed node's log anew helps only if that
-// log begins earlier (at upstreamFirst), so the check is skipped otherwise.
+// checkNoDelayedMessageLost returns errFullResync if a planned truncation would lose a delayed message. The parameter
+// to is the offset at which the log would then end. When a delayed message is due, it is delivered by appending a copy
+// to the log. If the truncation removes that copy, the message has to be delivered again from its original record. This
+// node may already have removed the file with that record, and could then never deliver the message as a master.
+//
+// errFullResync makes the session copy the followed node's log anew. That helps only if the followed node's log begins
+// earlier (at upstreamFirst) than this node's log, so the check is skipped otherwise.
 func (m *Manager) checkNoDelayedMessageLost(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
