@@ -32,7 +32,8 @@ var (
 	// twice and the other sender may still commit it. The transaction stays open until the master asks the producer
 	// group for a decision (see Check). Only a master of version 0.4.0 returns this error.
 	ErrTransactionShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED",
-		"a duplicate send shares the transaction, so it stays open until the next check")
+		"the rollback is refused, because the message was sent twice and the other sender may still commit it; "+
+			"the transaction stays open until the next check")
 	// ErrTooManyLiteTopics means that the message would create a new lite topic (see SetLiteTopic), but the broker
 	// group already has as many lite topics as it allows.
 	ErrTooManyLiteTopics = errdefs.New(errdefs.ResourceExhausted, attempt.ReasonTooManyLiteTopics, "too many lite topics")

@@ -234,7 +234,7 @@ func (e *examination) members() {
 }
 
 func (e *examination) kinds() {
-	const part = "give each kind a group of its own, or stop one kind"
+	const part = "give each kind of consumer its own consumer group, or stop one kind"
 	for _, p := range e.parts {
 		switch pullers := len(p.Value.GetPullers()); {
 		case p.Value.GetMixed():

@@ -105,7 +105,7 @@ func (a *advice[E]) replacedAttributes() {
 
 // storedOnly warns of each given field that the change sets, and of the attributes that are not known.
 func (a *advice[E]) storedOnly(known rocketmq.Attributes, fields ...string) {
-	const text = " is kept for RocketMQ, and nothing in Tandem obeys it"
+	const text = " is saved, but has no effect in Tandem"
 	for _, field := range fields {
 		if slices.Contains(a.fields, field) {
 			a.add(WarnStoredOnly, field, field+text)
