@@ -171,7 +171,8 @@ func given[T any](cmd *cobra.Command, flag string, value T) *T {
 
 func (a *app) updateAccount(ctx context.Context, name string, u *configsyncv1.UpdateAccount, did string) error {
 	c := &config.RightsChange{Account: name, Change: &configsyncv1.RightsChange_Update{Update: u}}
-	return a.changeRights(ctx, c, did+" the account "+name+".", "The account "+name+" is so already.")
+	return a.changeRights(ctx, c, did+" the account "+name+".",
+		"The account "+name+" has these settings already.")
 }
 
 func (a *app) accountUpdateCommand() *cobra.Command {

@@ -76,8 +76,8 @@ func isUnchosen(f *adminv1.Failure, broker string) bool {
 func (a *app) warnOfLowLag(missing []*adminv1.Failure) {
 	for _, f := range addMissing(nil, missing) {
 		if isUnchosen(f, a.broker) {
-			a.advise("The lag may be too low: " + f.GetBroker() + " has not answered, so a topic does not count for a " +
-				"consumer group that has read it only there.")
+			a.advise("The lag may be too low: " + f.GetBroker() + " has not answered. If a consumer group has read " +
+				"a topic only in that broker group, its lag in the topic is left out.")
 		}
 	}
 }

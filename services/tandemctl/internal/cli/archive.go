@@ -213,7 +213,7 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		p.clear()
 		if err != nil {
 			if !p.began.IsZero() {
-				say(a.errOut, "tandemctl: the folder is unfinished; the next restore into it goes on from there")
+				say(a.errOut, "tandemctl: the folder is unfinished; repeat the command to continue the restore")
 			}
 			return err
 		}

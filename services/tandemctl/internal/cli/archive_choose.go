@@ -16,9 +16,10 @@ func (a *app) chooseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "choose --archive URL --epoch ID",
 		Short: "Choose which master's log is valid after two masters have written to one archive",
-		Long: "When two masters have written to one archive, a restore demands --epoch, and the master with the lower\n" +
-			"epoch deletes nothing. Stop the wrong master, and name the right history with this command. The other\n" +
-			"histories can still be restored with --epoch until they expire, and count again if their master writes again.",
+		Long: "When two masters have written to one archive, it has two histories of the log. A restore then needs\n" +
+			"--epoch, and the master with the lower epoch deletes no expired objects. Stop the wrong master, and\n" +
+			"name the right history with this command. Other histories can still be restored with --epoch until\n" +
+			"they expire. If the master of such a history writes again, the conflict returns.",
 		Example:     "  tandemctl archive choose --archive s3://backups/tandem --epoch 5f0c3a9e1b7d2468",
 		Annotations: callsNoCluster, Args: takes(0, 0, "the epoch with --epoch"),
 	}

@@ -54,7 +54,7 @@ func (t *tailer) watchArchive(ctx context.Context, c *client.Client) {
 		cancel()
 		if failure != nil && !said {
 			t.mu.Lock()
-			say(t.a.errOut, "tandemctl: messages that only the archive has may wait: "+failure.GetMessage())
+			say(t.a.errOut, "tandemctl: reading archived messages may be delayed: "+failure.GetMessage())
 			t.a.advise(failure.GetRemedy())
 			t.mu.Unlock()
 		}

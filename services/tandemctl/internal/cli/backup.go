@@ -150,7 +150,7 @@ func (a *app) nameArchiveOf(m *backup.Manifest) {
 
 func (a *app) warnOfDamage(m *backup.Manifest) {
 	if p := m.Replaced; p.Count > 0 {
-		sayf(a.errOut, "The node's log is damaged, first at offset %d. Sound copies were taken from another node.\n",
+		sayf(a.errOut, "The node's log is damaged, first at offset %d. Intact copies were taken from another node.\n",
 			p.Offsets[0])
 		a.advise("`tandemctl status` names the command that repairs the node")
 	}

@@ -119,12 +119,14 @@ func (a *app) promoteCommand() *cobra.Command {
 			"While another master takes sends, this is a planned change. That master holds sends back until NODE\n" +
 			"has its whole commit log, and then follows NODE as a slave. No message is lost.\n\n" +
 			"Without such a master, NODE takes over when enough nodes of the broker group have answered and none\n" +
-			"of them has a better commit log. Enough means all nodes, or all except as many as must confirm a\n" +
-			"send (ha.required), counting only nodes that have all their confirmed messages. When the old master\n" +
-			"returns, it follows NODE. Messages that only the old master had are truncated from its commit log\n" +
-			"and kept, and `tandemctl rollback list` shows them.\n\n" +
+			"of them has a better commit log. All nodes are always enough. With synchronous replication, as many\n" +
+			"nodes may be missing as slaves must confirm a send (ha.required). A node that may have lost\n" +
+			"confirmed messages counts as missing. For example, with three nodes and ha.required 1, NODE and one\n" +
+			"other node are enough.\n\n" +
+			"When the old master returns, it follows NODE. Messages that only the old master had are removed from\n" +
+			"its commit log and saved in its folder rollback/. `tandemctl rollback list` shows them.\n\n" +
 			"--force promotes NODE with its own commit log, whichever nodes answer. Messages that only other\n" +
-			"nodes have are truncated and kept there, and confirmed messages can be among them. Use it only when\n" +
+			"nodes have are moved to rollback/ there, and can include confirmed messages. Use --force only when\n" +
 			"the missing nodes will not return, and on the node with the highest epoch and offset in\n" +
 			"`tandemctl status`. It also gives up changes of topics and consumer groups that only unreachable\n" +
 			"config sync nodes have, even if NODE is the master already.\n\n" +
@@ -181,7 +183,8 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, depose, yes bool) 
 		p, how := done.GetResult(), "no master had to hand over"
 		switch {
 		case p.GetAlreadyOpen() && force && st.GetConfigSync().GetBehind():
-			return a.result(p, "%s is the master already; the changes that its tables lack are given up", addr)
+			return a.result(p, "%s is the master already; "+
+				"the changes of topics and consumer groups that it lacks are given up", addr)
 		case p.GetAlreadyOpen():
 			return a.result(p, "%s is the master already, epoch %d from offset %d",
 				addr, p.GetEpoch(), p.GetStartOffset())

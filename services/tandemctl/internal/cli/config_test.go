@@ -150,11 +150,13 @@ func TestOffsetReset(t *testing.T) {
 	const toFirst = "QUEUE  FROM  TO  CHANGE\n0      40    0   -40\n"
 	configCtl(t, g, "", append(reset, "--to", "first", "--dry-run")...).want(t, exitOK, toFirst, "")
 	configCtl(t, g, "n\n", append(reset, "--to", "first")...).want(t, exitFailed, "",
-		toFirst+"Set the offsets of g in t so? [y/N] tandemctl: not confirmed, nothing was done; use --yes to skip the question\n")
+		toFirst+"Set the offsets of g in t as shown? [y/N] "+
+			"tandemctl: not confirmed, nothing was done; use --yes to skip the question\n")
 	if g.Offset(key) != 40 {
 		t.Fatalf("at %d", g.Offset(key))
 	}
-	configCtl(t, g, "y\n", append(reset, "--to", "first")...).want(t, exitOK, toFirst, toFirst+"Set the offsets of g in t so? [y/N] ")
+	configCtl(t, g, "y\n", append(reset, "--to", "first")...).want(t, exitOK, toFirst,
+		toFirst+"Set the offsets of g in t as shown? [y/N] ")
 	configCtl(t, g, "", append(reset, "--to", "next", "--yes")...).want(t, exitOK, "QUEUE  FROM  TO   CHANGE\n0      0     100  +100\n", "")
 	configCtl(t, g, "", append(reset, "--time", "2h", "--yes", "--queue", "0")...).want(t, exitOK, "QUEUE  FROM  TO  CHANGE\n0      100   50  -50\n", "")
 	configCtl(t, g, "", append(reset, "--to", "50", "--yes", "-o", "json")...).want(t, exitOK, `{"queueId":0,"oldOffset":"50","newOffset":"50"}`+"\n", "")

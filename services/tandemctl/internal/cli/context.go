@@ -82,8 +82,9 @@ func (a *app) contextCommand() *cobra.Command {
 	cmd := a.parent(&cobra.Command{
 		Use:   "context",
 		Short: "Keep the address and the TLS settings of a cluster under a name",
-		Long: "Keep the address and the TLS settings of a cluster under a name. Commands use the context of --context or\n" +
-			contextVar + ", else the current one, unless " + addrVar + " or " + configAddrVar + " is set.\n" +
+		Long: "Keep the address and the TLS settings of a cluster under a name. A command uses the context that\n" +
+			"--context or " + contextVar + " names. If neither names one, it uses the current context, unless\n" +
+			addrVar + " or " + configAddrVar + " is set.\n" +
 			"Flags override a context. Each is an editable YAML file in ~/.config/tandemctl/contexts or in the\n" +
 			"folder of " + contextsDirVar + ".",
 		Example: "  tandemctl context add prod --addr mq.example.com:8081 --tls-ca ca.pem\n" +

@@ -87,7 +87,7 @@ func TestRepair(t *testing.T) {
 		return append(all, &storagev1.RepairResponse{News: &storagev1.RepairResponse_Summary{Summary: sum}}), nil
 	})
 	ctl(t, "", "", "repair", s.Addr(), "--from", "peer:1", "--range", "4000-9100").want(t, exitFailed,
-		"repaired  4096 to 4396: 1 byte changed, 1 unit; what stood there is in repair/4096-4396-0\n"+
+		"repaired  4096 to 4396: 1 byte changed, 1 unit; the old bytes are in repair/4096-4396-0\n"+
 			"left  9000 to 9100: 0 bytes changed, 0 units: the source has another history there\n"+
 			"NOT ALL: 1 repaired, 1 left; 1 byte changed, 1 unit\n",
 		"  -> name another node\n")

@@ -133,8 +133,9 @@ func (a *app) transactionCommand() *cobra.Command {
 		Use:   "transaction",
 		Short: "Commit a transaction or roll it back",
 		Long: "End a transaction by the id that the send of its half message has returned. Repeating the same\n" +
-			"outcome succeeds, and the opposite outcome fails with exit code 1. As an exception, a commit\n" +
-			"overrides a rollback by a transaction check, and the end of a transaction whose checks were used up.",
+			"outcome succeeds, and the opposite outcome fails with exit code 1. There are two exceptions. A\n" +
+			"commit still succeeds if a transaction check has rolled the transaction back, or if the transaction\n" +
+			"was given up because its checks were used up.",
 		Example: "  tandemctl put --topic demo --half shop paid\n  tandemctl transaction commit --group shop ID",
 	}, a.endCommand("commit", "Deliver the message of a transaction", "committed", client.Commit),
 		a.endCommand("rollback", "Discard the message of a transaction", "rolled back", client.RollBack))

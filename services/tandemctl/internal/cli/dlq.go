@@ -151,7 +151,7 @@ func (a *app) dlqList(ctx context.Context, api deadLetterAPI, q admin.DeadLetter
 		}, rows, map[string]bool{"BROKER": !api.Clustered()})
 	}
 	if more {
-		say(a.errOut, "there are older ones; raise --max, or take all with `tandemctl dlq export`")
+		say(a.errOut, "there are older dead letters; raise --max, or export all with `tandemctl dlq export`")
 	} else if failed == nil {
 		a.sayWhatIsLeftOut(ctx, api, q, len(letters) == 0)
 	}

@@ -267,7 +267,7 @@ func storageAdvice(e *errdefs.Error) []string {
 	case "NOT_PROMOTED", "BEHIND_MASTER":
 		return []string{"`tandemctl promote --help` says what --force means before you use it"}
 	case "NO_SUCH_ROLLBACK":
-		return []string{"`tandemctl rollback list --addr NODE` has the names"}
+		return []string{"`tandemctl rollback list --addr NODE` shows the names of the truncated ranges"}
 	case "QUEUE_OFFSET_OUTSIDE", "OFFSET_OUTSIDE":
 		return []string{"`tandemctl queues` and `tandemctl status` show which offsets exist"}
 	case "NO_RECORD":

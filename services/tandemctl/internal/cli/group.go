@@ -105,8 +105,8 @@ proxy they obey --retry-policy too, and push consumers keep a message for 3 hour
 --consume-timeout is shorter.
 
 The flags --priority-factor and --lite-* set attributes, and keep the other attributes unless
---attribute is given. Even then, a lite group keeps its parent topic and stays exclusive or a
-wildcard group, unless the command names these settings or the parent topic.
+--attribute is given. Even --attribute keeps a lite group's parent topic and its mode (exclusive or
+wildcard). The mode changes only if the command names the mode or the parent topic.
 
 Classic push consumers get no messages of --forbidden-topics. As in RocketMQ, other consumers still
 get them. Classic consumers also use --retry-queues. All other settings have no effect, and are kept for

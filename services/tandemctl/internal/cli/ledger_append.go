@@ -199,7 +199,7 @@ func (t *appendTally) add(e appended) error {
 		term = itoa(e.Term)
 	}
 	if e.Repeated {
-		note = "an earlier try had come through"
+		note = "stored by an earlier try"
 	}
 	if e.TraceID != t.rowsTrace {
 		t.nameTrace()

@@ -120,7 +120,8 @@ func (m *memberChanges) catchUp(ctx context.Context, id string) (err error) {
 			answered = time.Now()
 		case time.Since(answered) > m.a.timeout:
 			return errdefs.Newf(errdefs.FailedPrecondition, "MEMBER_BEHIND", "%s does not answer the leader", id).
-				WithRemedy("`tandemctl ledger status` shows why; it stays a non-voter, so repeat this or remove it")
+				WithRemedy("`tandemctl ledger status` shows why. The member stays a non-voter: " +
+					"repeat this command, or remove the member")
 		}
 		if time.Since(reported) >= catchUpReport {
 			reported = time.Now()

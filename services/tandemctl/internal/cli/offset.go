@@ -310,7 +310,7 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 		return err
 	}
 	return a.withTables(cmd.Context(), func(api *adminAPI) error {
-		question := fmt.Sprintf("Set the offsets of %s in %s so?", f.group, f.topic)
+		question := fmt.Sprintf("Set the offsets of %s in %s as shown?", f.group, f.topic)
 		return a.previewed(f.dryRun, f.yes, question, func(w io.Writer, dry bool) error {
 			req.Broker, req.ValidateOnly = a.broker, dry
 			resp, failed := adminapi.Achieved(adminv1.NewOffsetServiceClient(api).ResetOffsets(cmd.Context(), req))

@@ -91,7 +91,7 @@ var linesWithoutNodes = []struct {
 	{"account rotate shop", exitOK, "has a new secret"},
 	{"account list", exitOK, "shop Normal disabled two 0 send 5 messages, send 1.0 MiB shop.test"},
 	{"account enable shop", exitOK, "Enabled"},
-	{"account enable shop", exitOK, "is so already"},
+	{"account enable shop", exitOK, "has these settings already"},
 	{"account rotate shop --finish", exitOK, "has ended"},
 	{"account rotate shop --overlap 1h", exitOK, "has a new secret"},
 	{"account list shop", exitOK, "enabled two until"},

@@ -397,7 +397,7 @@ func (t *tally) add(r *client.Result) error {
 		return printJSON(t.a.out, r)
 	case t.total > maxRows && r.GetStatus() == client.StatusOK && handleOf(r) == "":
 		if t.total == maxRows+1 {
-			say(t.a.out, "...  from here on only what is not PUT_OK")
+			say(t.a.out, "...  further rows with PUT_OK are left out")
 		}
 		return nil
 	}

@@ -125,7 +125,7 @@ func (a *app) printRepaired(r *storagev1.RepairedRange, dryRun bool) error {
 	if r.GetReason() != "" {
 		what, end = "left", ": "+r.GetReason()
 	} else if len(r.GetKept()) > 0 {
-		end = "; what stood there is in repair/" + strings.Join(r.GetKept(), ", repair/")
+		end = "; the old bytes are in repair/" + strings.Join(r.GetKept(), ", repair/")
 	}
 	sayf(a.out, "%s  %d to %d: %s changed, %s%s\n", what, r.GetFromOffset(), r.GetToOffset(), human.Plural(int(r.GetChangedBytes()), "byte"),
 		human.Plural(int(r.GetUnits()), "unit"), end)

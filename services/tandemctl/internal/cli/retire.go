@@ -38,7 +38,8 @@ func (a *app) retireCommand() *cobra.Command {
 			"message groups move to other queues. Pause its producers for the grace time. --force changes the\n" +
 			"topic anyway, which can break the order.\n\n" +
 			"With ACLs, the command needs a Super account. The broker group that keeps the accounts cannot be\n" +
-			"removed until they are moved to another broker group. Neither can the witness of a pair.\n\n" +
+			"removed until they are moved to another broker group. A broker group that is the witness of a pair\n" +
+			"cannot be removed until that pair has another witness.\n\n" +
 			"Exit code 0 means that the broker group can be removed or, with --undo, that it takes sends again.\n" +
 			"Exit code 1 means not yet.",
 		Example: "  tandemctl retire broker-b --addr 10.0.0.1:8081\n" +
@@ -198,8 +199,8 @@ func (a *app) showRetirement(w io.Writer, r *retirement, undo, dry bool) {
 	p.waiting(r)
 	if r.Home {
 		p.reason(r.Broker+" is the home of the accounts: without it, no account or right can be changed",
-			"move the home: run `tandemctl rights export FILE`, restart all config sync nodes with a rights.home that "+
-				"lists those of a group that stays, and run `tandemctl rights import FILE`")
+			"move the accounts: run `tandemctl rights export FILE`, set rights.home to the config sync nodes of a "+
+				"broker group that stays, restart all config sync nodes, and run `tandemctl rights import FILE`")
 	}
 	if len(r.WitnessOf) > 0 {
 		p.reason(r.Broker+" is the witness of "+strings.Join(r.WitnessOf, ", ")+": without its witness, a pair does not "+

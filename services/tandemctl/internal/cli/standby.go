@@ -33,8 +33,9 @@ func (a *app) standbyCommand() *cobra.Command {
 		Use:   "rejoin NODE",
 		Short: "Let the site that a takeover has shut out (fenced) copy the site that now serves",
 		Long: "Let the fenced site of NODE copy the other site, which keeps the master. Messages that only the fenced\n" +
-			"site has are truncated and kept, and `tandemctl rollback list` shows them. Its topics, offsets and\n" +
-			"accounts are replaced.",
+			"site has are removed from its commit logs and saved in each node's folder rollback/.\n" +
+			"`tandemctl rollback list` shows them. The fenced site's topics, offsets and accounts are replaced\n" +
+			"with those of the other site.",
 		Example: "  tandemctl standby rejoin mq-0:10911",
 	}), a.siteCommand(storagev1.SiteAction_SITE_ACTION_UNFENCE, "Lift the fence, and make %s the master?", &cobra.Command{
 		Use:   "unfence NODE",
@@ -76,7 +77,8 @@ func (a *app) siteCommand(action storagev1.SiteAction, question string, cmd *cob
 		})
 	}
 	if action == storagev1.SiteAction_SITE_ACTION_UNFENCE {
-		cmd.Flags().BoolVar(&req.Depose, "depose", false, "go on although the standby responds and takes sends")
+		cmd.Flags().BoolVar(&req.Depose, "depose", false,
+			"lift the fence even though the standby answers and takes sends")
 	}
 	yesFlag(cmd, &yes)
 	return cmd

@@ -26,12 +26,14 @@ command shows the whole cluster. With the address of a storage (port 10911), it 
 commit log and the replication links of each node of that broker group. With the address of a
 witness, it shows the pairs that the witness serves.
 
-Each cause is one problem. Its first line begins with ! and says whether sends work, and the line
-with -> says what to do. It is a problem when a node is down, when a broker group refuses sends,
-when automatic failover is on and not ready, when a config sync node fails, when a storage cannot
-keep the deduplication window of a topic, and when a disk will be full within the hour. It is also a
-problem when an archive fails, is 15 minutes behind, has a gap, or is not set alike on all nodes.
-Damage in a master is a problem if it has stopped a consumer within the last minute.
+Symptoms with the same cause are shown as one problem. Its first line begins with ! and says whether
+sends work, and the line with -> says what to do. These are problems:
+  - A node is down, a config sync node fails, or a broker group refuses sends.
+  - Automatic failover is on, but not ready.
+  - A storage cannot keep the deduplication window of a topic.
+  - A disk will be full within the hour.
+  - An archive fails, is 15 minutes behind, has a gap, or is not set alike on all nodes.
+  - Damage in a master has stopped a consumer within the last minute.
 
 Notes do not change the exit code. They name other damage, truncated messages, consumer groups
 that have new messages and no members, and dead letters of the last hour.
@@ -45,8 +47,8 @@ wrong. With -w the exit code is 0 after Ctrl-C.
 While you add or remove a node or a witness, the settings of the nodes differ until the last one is
 restarted. If that is the only problem and all nodes are in sync, --wait ends with exit code 0, so
 that you can restart the next node. Without --wait, the exit code is 1 until the change is complete.
-Start the command within 2 minutes of the restart. Later, it takes the difference for a lasting
-problem and goes on waiting.
+Run this command with --wait within 2 minutes of the restart. If you run it later, it treats
+the different settings as a lasting problem and goes on waiting.
 
 With --ignore-standby, --wait also ends with exit code 0 while only a standby is down, late or in a
 drill, so that you can restart the nodes. A standby that serves as the master is never ignored.`

@@ -251,7 +251,7 @@ func exactExports(s *stage) {
 	if r := s.try("get -t raw --raw"); !strings.Contains(r.out, packed.String()) {
 		s.t.Errorf("get --raw has not written the stored bytes: %q", r.out)
 	}
-	s.run("dlq list -g bytes --max 1", exitOK, ids[3], "there are older ones")
+	s.run("dlq list -g bytes --max 1", exitOK, ids[3], "there are older dead letters")
 	s.run("dlq list", exitOK, "broker-a bytes 2 0", "broker-b bytes 2 0")
 	s.run("dlq resend -g bytes --until 1h", exitOK, "no dead letter of the group bytes matches")
 	s.run("dlq resend -g bytes --id nothing --id "+ids[1], exitFailed, "broker-a 1 0 0", "with the id nothing")

@@ -13,8 +13,8 @@ import (
 const retentionFlag = "retention"
 
 const aboutRetention = `--retention says how long the archive keeps the topic's messages, and sets the attribute
-reserve.time in hours. Without an archive, a time above fileReservedTime is refused. A shorter one
-removes no message from the nodes' disks.`
+reserve.time in hours. Without an archive, a time above fileReservedTime is refused. A time below
+fileReservedTime does not remove messages from the nodes' disks any earlier.`
 
 // addRetention adds the attribute that --retention stands for.
 func (f *topicFlags) addRetention(all map[string]string) error {

@@ -124,8 +124,9 @@ func (a *app) printVerdict(r *diagnosis.Comparison) error {
 	default:
 		sayf(a.out, "DIFFERENT: the first byte that differs is at offset %d\n  A %s\n  B %s\n", r.Diff.Offset, r.Diff.A, r.Diff.B)
 		a.advise(fmt.Sprintf("`tandemctl range --addr NODE --from %d --to %d | xxd` shows more of each", max(r.From, r.Diff.Offset-64), r.Diff.Offset+64))
-		a.advise(fmt.Sprintf("`tandemctl scrub NODE` finds which one is damaged, for `tandemctl repair NODE --from PEER`; where it calls both sound, you say which is "+
-			"right: `tandemctl repair NODE --from RIGHT --range %d-%d` takes its bytes", r.Diff.Offset, r.Diff.Offset+1))
+		a.advise(fmt.Sprintf("`tandemctl scrub NODE` shows whether a node is damaged, and "+
+			"`tandemctl repair NODE --from PEER` repairs it. If neither is damaged, decide which node is right, and "+
+			"copy its bytes with `tandemctl repair NODE --from RIGHT --range %d-%d`", r.Diff.Offset, r.Diff.Offset+1))
 	}
 	return nil
 }

@@ -37,8 +37,9 @@ DIFFERENT: the first byte that differs is at offset 7777
  A 37 38 39 30 31 32 33 34 35 36 37 38 39 30 31 32
  B 78 38 39 30 31 32 33 34 35 36 37 38 39 30 31 32
 `, "  -> `tandemctl range --addr NODE --from 7713 --to 7841 | xxd` shows more of each\n"+
-		"  -> `tandemctl scrub NODE` finds which one is damaged, for `tandemctl repair NODE --from PEER`;\n     where it calls both sound, you say which is right:\n"+
-		"     `tandemctl repair NODE --from RIGHT --range 7777-7778` takes its bytes\n")
+		"  -> `tandemctl scrub NODE` shows whether a node is damaged, and `tandemctl repair NODE --from PEER`\n"+
+		"     repairs it. If neither is damaged, decide which node is right, and copy its bytes with\n"+
+		"     `tandemctl repair NODE --from RIGHT --range 7777-7778`\n")
 	ctl(t, "", "", "verify", a.Addr(), b.Addr(), "-o", "json").want(t, exitFailed,
 		`{"equal":false,"from":"0","to":"7777","a":{"address":"ADDR","first":"0","written":"10000","readable":"10000"},`+
 			`"b":{"address":"ADDR2","first":"0","written":"10000","readable":"10000"},`+

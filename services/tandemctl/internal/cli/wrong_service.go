@@ -40,8 +40,8 @@ func proxyHangUpAdvice(e *errdefs.Error) []string {
 		return nil
 	}
 	return []string{
-		"a proxy hangs up while only other proxies reach a master, as after a standby has taken over. " +
-			"A storage says why: `tandemctl status --addr " + host + ":10911`",
+		"a proxy closes connections while it reaches no master and other proxies do, for example after a standby " +
+			"has taken over. Ask a storage for the cause: `tandemctl status --addr " + host + ":10911`",
 		"otherwise the server may want TLS (--tls-ca or --tls), or a client certificate",
 	}
 }
