@@ -385,9 +385,10 @@ func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state pos
 		cursor.mu.Lock()
 		by, state = cursor.checkedBy, cursor.position.State()
 		due := cursor.position.NeedsCheck()
-		if state == position.Moving || state == position.Rewinding {
+		switch state {
+		case position.Moving, position.Rewinding:
 			p.nextOffset = cursor.position.DeliverCorrection(time.Now())
-		} else if state == position.Accepted { // It passes a deleted topic's messages as it does filtered ones.
+		case position.Accepted: // It passes a deleted topic's messages as it does filtered ones.
 			p.nextOffset = max(p.nextOffset, cursor.firstOffset)
 		}
 		cursor.mu.Unlock()
