@@ -390,6 +390,7 @@ func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state pos
 			p.nextOffset = cursor.position.DeliverCorrection(time.Now())
 		case position.Accepted: // It passes a deleted topic's messages as it does filtered ones.
 			p.nextOffset = max(p.nextOffset, cursor.firstOffset)
+		default:
 		}
 		cursor.mu.Unlock()
 		if !due {
