@@ -87,7 +87,7 @@ func TestLedgerAppendSaysWhatIsUnknown(t *testing.T) {
 		}
 		return nil
 	})
-	ledgerCtl(t, g, "", "append", "y").want(t, exitOK, "INDEX         TERM    SIZE\n1             1       1         an earlier try had come through\n", "")
+	ledgerCtl(t, g, "", "append", "y").want(t, exitOK, "INDEX         TERM    SIZE\n1             1       1         stored by an earlier try\n", "")
 }
 
 func TestLedgerAdvice(t *testing.T) {
