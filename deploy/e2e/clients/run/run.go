@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,6 +55,10 @@ type run struct {
 // startPause spreads the starts of the classic clients, which take most of their processor time.
 const startPause = 2 * time.Second
 
+// clientsPerCPU limits the client programs that run at once. Each has hundreds of threads, so more of them would starve
+// the servers and one another until the clients' own timeouts of 3 s end.
+const clientsPerCPU = 2
+
 func (r *run) scenariosOf(c *clients.Client, layout string) []string {
 	// With brokers, this layout changes the master every few seconds. A new classic consumer would never get its queues,
 	// because each new master first gathers the groups' members for 6 s.
@@ -85,7 +90,7 @@ func (r *run) prepare(ctx context.Context, s *site, layout string) (wanted [][]s
 	return wanted, impostors
 }
 
-// play runs the gRPC clients and mqadmin at once, and then the classic ones, against a new cluster.
+// play runs the gRPC clients and mqadmin, and then the classic ones, against a new cluster.
 func (r *run) play(ctx context.Context, layout string) {
 	s := &site{form: r.Form, rights: r.rights, ports: spawn.NewPorts()}
 	defer s.close()
@@ -95,6 +100,7 @@ func (r *run) play(ctx context.Context, layout string) {
 	var all errgroup.Group
 	var first sync.WaitGroup // the gRPC clients, which are listed first
 	classics := 0
+	running := make(chan struct{}, clientsPerCPU*runtime.NumCPU())
 	for i, c := range r.clients {
 		delay := time.Duration(classics) * startPause
 		if len(wanted[i]) == 0 {
@@ -111,14 +117,18 @@ func (r *run) play(ctx context.Context, layout string) {
 				first.Wait() // more processes at once would starve the clients, whose scenarios have time limits
 				backoff.Sleep(ctx, delay)
 			}
+			if c.Name != clients.Admin {
+				running <- struct{}{}
+				defer func() { <-running }()
+			}
 			return must.Try(func() { passed[i] = r.judge(ctx, s, c, layout, wanted[i]) })
 		})
 	}
 	var err error // collected, so that a failure hides neither the clients' results nor the death of a process
 	if layout == restarts {
-		running, over := context.WithCancel(ctx)
+		playing, over := context.WithCancel(ctx)
 		go func() { _ = all.Wait(); over() }() // its error is returned below
-		err = must.Try(func() { r.Note(layout+": stops of a proxy", "%d", s.restartProxies(running)) })
+		err = must.Try(func() { r.Note(layout+": stops of a proxy", "%d", s.restartProxies(playing)) })
 	}
 	err = errors.Join(err, all.Wait())
 	for i, c := range r.clients {
