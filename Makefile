@@ -158,17 +158,10 @@ delays: ## Run the service tests with added pauses, to find races.
 	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip CrashPoints \
 	  $(if $(filter file,$(origin PKGS)),./services/*/app ./services/tandemctl/internal/cli ./pkg/client/...,$(PKGS))
 
-# These tests need what only Linux's files do: they use sendfile, set the congestion control, free page tables, store
-# through a mapping, reserve disk space, or tell a kill from a power loss.
-LINUX_ONLY := SendfileToASlowPeer ALogThatShrinksUnderAFrame Tune PageTablesDoNotGrowWithTheLog \
-  EachWayToReadCountsItsPageTables ManyReadersDoNotNoticeThatTablesAreFreed ALookIntoEachFileLeavesNothingBehind \
-  AScanLeavesTheNewestFileItsTables AStoreThatFails AStoreIntoAPageThatWasUnreadable RetentionFreesAFullDisk \
-  StatusShowsWhatARecoveryMet
-
 # The tag selects the files for macOS wherever Linux can run them.
 .PHONY: test-portable
 test-portable: ## Test the broker and the storage with the code for macOS.
-	@TANDEM_TEST_SKIP=heavy $(GOTEST) -tags portable -short -p 4 -parallel 4 -timeout 9m -skip '^Test$(call any,$(LINUX_ONLY))$$' \
+	@TANDEM_TEST_SKIP=heavy,linux $(GOTEST) -tags portable -short -p 4 -parallel 4 -timeout 9m \
 	  ./services/broker/... ./services/storage/app ./services/storage/internal/replication/... ./pkg/vfs ./pkg/mappedfile
 
 .PHONY: soak

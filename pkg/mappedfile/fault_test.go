@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -98,6 +99,7 @@ func TestGuardGoesOn(t *testing.T) {
 
 // TestAStoreThatFails is reported, and from then on the file is for writes.
 func TestAStoreThatFails(t *testing.T) {
+	testmark.LinuxOnly(t)
 	f, half := torn(t, mappedfile.Options{})
 	mem, err := f.Writable()
 	testkit.Must(t, err)
@@ -111,6 +113,7 @@ func TestAStoreThatFails(t *testing.T) {
 
 // TestAStoreIntoAPageThatWasUnreadable is refused, as readers would not see it, until a write has repaired the page.
 func TestAStoreIntoAPageThatWasUnreadable(t *testing.T) {
+	testmark.LinuxOnly(t)
 	f, half := torn(t, mappedfile.Options{})
 	mem, err := f.Writable()
 	testkit.Must(t, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -69,6 +70,7 @@ func scanSparsely(t *testing.T, files []*mappedfile.File, read func(*mappedfile.
 }
 
 func TestPageTablesDoNotGrowWithTheLog(t *testing.T) {
+	testmark.LinuxOnly(t)
 	count := int64(200)
 	if testing.Short() {
 		count = 10
@@ -80,6 +82,7 @@ func TestPageTablesDoNotGrowWithTheLog(t *testing.T) {
 }
 
 func TestEachWayToReadCountsItsPageTables(t *testing.T) {
+	testmark.LinuxOnly(t)
 	files := sparseFiles(t, 8, gibibyte)
 	for _, way := range []struct {
 		name string
@@ -104,6 +107,7 @@ func wantZero(t *testing.T, b byte) {
 
 // Each reader has a file of its own, and holds its first bytes all the time. No page is synced.
 func TestManyReadersDoNotNoticeThatTablesAreFreed(t *testing.T) {
+	testmark.LinuxOnly(t)
 	var readers sync.WaitGroup
 	for _, f := range sparseFiles(t, 64, gibibyte/8) {
 		readers.Go(func() {
@@ -128,6 +132,7 @@ func TestManyReadersDoNotNoticeThatTablesAreFreed(t *testing.T) {
 }
 
 func TestALookIntoEachFileLeavesNothingBehind(t *testing.T) {
+	testmark.LinuxOnly(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		const count = 200
 		files := sparseFiles(t, count, gibibyte)
@@ -169,6 +174,7 @@ func TestABlankedPageOutlastsItsFilesTables(t *testing.T) {
 }
 
 func TestAScanLeavesTheNewestFileItsTables(t *testing.T) {
+	testmark.LinuxOnly(t)
 	files := sparseFiles(t, 10, gibibyte)
 	live := files[8] // The last file stands for the one that is made ahead.
 	loadAndTouch(live, 0)

@@ -2,6 +2,8 @@ package testmark
 
 import (
 	"os"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -18,9 +20,16 @@ func Sequential(t testing.TB) {
 	skipIfAsked(t, "sequential")
 }
 
+// LinuxOnly marks a test of something that the portable files do without, such as sendfile or reserved disk space.
+// `make test-portable` leaves it out.
+func LinuxOnly(t testing.TB) {
+	t.Helper()
+	skipIfAsked(t, "linux")
+}
+
 func skipIfAsked(t testing.TB, mark string) {
 	t.Helper()
-	if os.Getenv("TANDEM_TEST_SKIP") == mark {
+	if slices.Contains(strings.Split(os.Getenv("TANDEM_TEST_SKIP"), ","), mark) {
 		t.Skip("TANDEM_TEST_SKIP leaves out the tests that are marked as", mark)
 	}
 }

@@ -1,17 +1,21 @@
 package testmark
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestOnlyTheNamedMarkIsSkipped(t *testing.T) {
-	for _, asked := range []string{"", "heavy", "sequential"} {
+	marks := map[string]func(testing.TB){"heavy": Heavy, "sequential": Sequential, "linux": LinuxOnly}
+	for _, asked := range []string{"", "heavy", "sequential", "heavy,linux"} {
 		t.Setenv("TANDEM_TEST_SKIP", asked)
-		for name, mark := range map[string]func(testing.TB){"heavy": Heavy, "sequential": Sequential} {
+		for name, mark := range marks {
 			ran := false
 			t.Run(name, func(t *testing.T) {
 				mark(t)
 				ran = true
 			})
-			if ran == (name == asked) {
+			if ran == strings.Contains(asked, name) {
 				t.Errorf("with TANDEM_TEST_SKIP=%s, a %s test has run: %v", asked, name, ran)
 			}
 		}

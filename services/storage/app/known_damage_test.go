@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // knownPlaces are the places of a Status.
@@ -21,6 +22,7 @@ func knownPlaces(d *storagev1.KnownDamage) []string {
 
 // Status shows the damage that a node serves around: what its recovery has met, until a scrub finds it gone.
 func TestStatusShowsWhatARecoveryMet(t *testing.T) {
+	testmark.LinuxOnly(t)
 	t.Parallel()
 	n := alone(t).spawn().awaitWritable()
 	all := n.putSome(40)

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
@@ -229,6 +230,7 @@ func TestWhatASlaveInSyncLacksStays(t *testing.T) {
 }
 
 func TestRetentionFreesAFullDisk(t *testing.T) {
+	testmark.LinuxOnly(t)
 	t.Parallel()
 	n := alone(t, keeps(0))
 	n.onTmpfs(4, 0)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
@@ -206,6 +207,7 @@ func fileOf(t *testing.T, data []byte) *os.File {
 
 // TestSendfileToASlowPeer goes through full sockets and deadlines in the middle of a body.
 func TestSendfileToASlowPeer(t *testing.T) {
+	testmark.LinuxOnly(t)
 	data := numbered(6 << 20)
 	f := fileOf(t, data)
 	a, b := tcpPair(t)
@@ -472,6 +474,7 @@ func TestPendingConnsEvictTheOldest(t *testing.T) {
 }
 
 func TestTune(t *testing.T) {
+	testmark.LinuxOnly(t)
 	a, _ := tcpPair(t)
 	if err := link.Tune(a, "reno"); err != nil {
 		t.Errorf("reno: %v", err)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
 )
 
@@ -29,6 +30,7 @@ func (s *shrinking) FileAt(offset int64, limit int) (uintptr, int64, int, func()
 
 // TestALogThatShrinksUnderAFrame: what its header has promised is not filled up with other bytes.
 func TestALogThatShrinksUnderAFrame(t *testing.T) {
+	testmark.LinuxOnly(t)
 	for _, inMemory := range []bool{false, true} {
 		data := numbered(32 << 20) // more than the sockets hold
 		f := fileOf(t, data)
