@@ -213,8 +213,7 @@ func (b *Broker) putWithoutWaiting(
 	}
 	if stored && !batch.Timed && part.Err() == nil { // Only this group can tell whether it has the batch.
 		batch.RecordOutcome(results, err)
-		repeated, failure := b.put(part, node.NoRetry, queue, batch)
-		if failure == nil && client.Stored(repeated[0].GetStatus()) {
+		if repeated := b.repeatPut(part, queue, batch); repeated != nil {
 			results, err = repeated, nil
 		}
 	}
@@ -233,6 +232,27 @@ func (b *Broker) putWithoutWaiting(
 	}
 	b.sendFailedAt.Store(new(time.Now()))
 	return results, !stored || !batch.Timed && !batch.Half, err
+}
+
+// A lane and the gRPC connection beside it usually break together, but the proxy notices the breaks one after the
+// other. So a repeat can still meet the broken gRPC connection, and a later try gets a new one.
+const (
+	repeatTries = 3
+	repeatPause = 10 * time.Millisecond
+)
+
+// repeatPut repeats a put whose answer was lost, without waiting for a master. It returns the results if the batch is
+// stored, and else nil.
+func (b *Broker) repeatPut(ctx context.Context, queue int32, batch Batch) []*client.Result {
+	for try := 1; ; try++ {
+		results, err := b.put(ctx, node.NoRetry, queue, batch)
+		if err == nil && client.Stored(results[0].GetStatus()) {
+			return results
+		}
+		if err == nil || try == repeatTries || !backoff.Sleep(ctx, repeatPause) {
+			return nil
+		}
+	}
 }
 
 // A storage may learn of a new topic after config sync, so a put that it refuses for that is tried again.
