@@ -176,7 +176,8 @@ func whatAnAddressLeadsTo(s *stage) {
 	for _, c := range []*stage{
 		s.at(b.Nodes[0].ProxyAddr), s.at(a.Addrs[1], b.Addrs[0]), s.at(a.SyncAddrs[0], b.Addrs[1]),
 	} {
-		c.run("offset lag", exitOK, "broker-a orders billing 1 5", "broker-b orders billing 1 50")
+		// The reset has given the group an offset in the empty queue too.
+		c.run("offset lag", exitOK, "broker-a orders billing 2 5", "broker-b orders billing 2 50")
 	}
 	// That takes a proxy's report to this group.
 	s.at(b.Addrs[1]).soon("offset lag --cluster", "broker-a orders", "broker-b orders")
@@ -237,7 +238,7 @@ func oneGroupIsDown(s *stage, id string) {
 	}
 	const partial = "partial result: it covers broker-a, and not broker-b"
 	s.run("topic create late --queues 1", exitFailed, "broker-a late 1 1", "tandemctl: broker-b: ", partial)
-	s.run("offset lag", exitFailed, "broker-a orders billing 1 5", partial)
+	s.run("offset lag", exitFailed, "broker-a orders billing 2 5", partial)
 	s.run("get --topic orders --id "+id, exitFailed, partial)
 	s.run("group update billing --retry-max-times 3", exitFailed, "broker-a billing", partial)
 	s.run("offset reset -g billing -t orders --to next", exitFailed, "nothing was reset", partial)

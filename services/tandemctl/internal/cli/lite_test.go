@@ -71,13 +71,13 @@ func priorities(s *stage) {
 	s.soon("get -t jobs --queue 2", "PRIORITY BODY", "7 urgent")
 	s.run("topic describe jobs", exitOK, "1 message stored, priorities from 0 to 2")
 
-	s.run("topic create payments --type FIFO --queues 4", exitOK)
+	s.run("topic create transfers --type FIFO --queues 4", exitOK)
 	const scattered = "choose it with --queue"
-	s.run("put --broker broker-a -t payments --key account-1 paid", exitOK, scattered)
-	if r := s.run("put --broker broker-a -t payments --queue 1 paid", exitOK); strings.Contains(r.err, "FIFO") {
+	s.run("put --broker broker-a -t transfers --key account-1 paid", exitOK, scattered)
+	if r := s.run("put --broker broker-a -t transfers --queue 1 paid", exitOK); strings.Contains(r.err, "FIFO") {
 		s.t.Errorf("a send to one queue gets a warning: %s", r.err)
 	}
-	s.soon("topic describe payments", "type FIFO, 2 messages stored", "no consumer group reads it")
+	s.soon("topic describe transfers", "type FIFO, 2 messages stored", "no consumer group reads it")
 }
 
 // liteTopics is a scene of TestStuckGroups.
