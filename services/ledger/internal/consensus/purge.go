@@ -43,7 +43,7 @@ func (c *Core) RaiseFloor(i raft.Index) { c.floor = max(c.floor, min(i, c.Commit
 
 // sharedFloor limits an order to purge, which passes between this leader and the member d, to the entries that both are
 // known to have. floor is the first index to keep. Beyond the common entries, the two logs may have different entries
-// at the same index, and the order was not meant for those of the other log.
+// at the same index, and an order to purge one log's entries was not meant for the other log's entries.
 func (d *member) sharedFloor(floor raft.Index) raft.Index { return min(floor, d.Match+1) }
 
 // Purge tells the core that the driver has removed all entries up to i, which must be committed. It returns the log's
