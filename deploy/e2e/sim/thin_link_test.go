@@ -9,6 +9,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
 // readOverThinLink runs readers at a proxy that has a thin link. Each returns the bytes that it has got.
@@ -78,6 +80,39 @@ func TestWhatCrossesAThinLinkReachesClassicConsumers(t *testing.T) {
 					})
 				}
 				s.readOverThinLink(proxy, len(readers)*tc.messages*tc.size, readers)
+			})
+		})
+	}
+}
+
+// A reset has all positions of its consumer group checked again, also those in other topics. The reads need 6.4 s.
+// The early reset comes before the proxy first asks whether they are still of use, and the late one while it asks.
+func TestAReadOverAThinLinkOutlastsACheckOfItsPosition(t *testing.T) {
+	const queues, size = 8, 4_000_000
+	for name, after := range map[string]time.Duration{"early": time.Second / 2, "late": 4 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			inBothForms(t, "sync", func(s *stage, proxy *world.Machine) {
+				s.addTopic("orders", "NORMAL", queues)
+				s.addTopic("invoices", "NORMAL", 1)
+				c := s.classicCallerAt(proxy)
+				var readers []func(time.Time) int
+				for queue := range queues {
+					c.send("orders", queue, size, "").wait()
+					readers = append(readers, func(end time.Time) int { return c.pullUntil(end, "readers", queue, 1) })
+				}
+				tables, err := s.cluster.Brokers()[0].Config()
+				s.check(err)
+				readers = append(readers, func(time.Time) int {
+					time.Sleep(after)
+					_, err := tables.Offsets().Reset(s.t.Context(), &config.ResetRequest{
+						Group: "readers", Topic: "invoices", To: &configsyncv1.ResetRequest_Earliest{Earliest: true},
+					})
+					if err != nil {
+						s.t.Errorf("the reset has failed: %v", err)
+					}
+					return 0
+				})
+				s.readOverThinLink(proxy, queues*size, readers)
 			})
 		})
 	}

@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 // This file decides when a pull may read, and for how long. Reads share a link or a disk, so too many at once would all
@@ -42,7 +45,8 @@ func (p *pull) waitEnd() time.Time {
 	return p.stepStartedAt.Add(min(wait, p.holdEnd().Sub(p.stepStartedAt)+requestTimeout))
 }
 
-// isStillServedBy reports whether a read that a coordinator has allowed is still of use. Any goroutine may call it.
+// isStillServedBy reports whether the check that has allowed a read is still the last one, so that the read may begin.
+// Any goroutine may call it.
 func (c *cursor) isStillServedBy(by *coordinator.Serving) bool {
 	if by.StandIn == nil && c.broker.Down() {
 		return false
@@ -50,6 +54,20 @@ func (c *cursor) isStillServedBy(by *coordinator.Serving) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.group == toolsGroup || c.checkedBy == by && !c.position.NeedsCheck()
+}
+
+// stillWantsRead reports whether a read that has begun at an offset is still of use. Most checks of a position change
+// nothing, so a read outlasts them unless the coordinator or its verdict changes. Any goroutine may call it.
+func (c *cursor) stillWantsRead(by *coordinator.Serving, offset int64) bool {
+	if by.StandIn == nil && c.broker.Down() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	state := c.position.State()
+	awaitsSameCoordinator := state == position.Unchecked && proto.Equal(c.broker.lastCoordinator.Load(), by)
+	return c.group == toolsGroup ||
+		(state == position.Accepted || awaitsSameCoordinator) && proto.Equal(c.checkedBy, by) && offset >= c.firstOffset
 }
 
 // whileUseful returns a context that lasts for requestTimeout, and then for as long as useful says, up to a deadline.
@@ -72,8 +90,10 @@ func whileUseful(deadline time.Time, useful func() bool) (context.Context, func(
 func (p *pull) readPatiently(
 	by *coordinator.Serving, read func(context.Context) (node.ReadResult, error),
 ) (node.ReadResult, error) {
-	deadline := p.holdEnd().Add(readGrace)
-	ctx, end := whileUseful(deadline, func() bool { return p.interruptionError() == nil && p.cursor.isStillServedBy(by) })
+	deadline, offset := p.holdEnd().Add(readGrace), p.nextOffset
+	ctx, end := whileUseful(deadline, func() bool {
+		return p.interruptionError() == nil && p.cursor.stillWantsRead(by, offset)
+	})
 	defer end()
 	got, err := read(ctx)
 	switch {
