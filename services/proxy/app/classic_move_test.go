@@ -121,7 +121,8 @@ func TestAResetMovesAConsumerOnlyOnceAcrossProxies(t *testing.T) {
 	second.isSent(21, 9, 1)
 	second.pulls(11, 1, 3)
 	third := second.moveTo(r.twin()).joinAs(pushing)
-	third.awaitMembers(first.id) // the proxy has the roster
+	// A proxy that has just started may get the member list before the roster, which names the proxies that it can ask.
+	third.awaitStats(208, nil, `"pullOffset":3}`)
 	third.pulls(11, 3, 5)
 	first.pulls(11, 5, 7)
 	first.commit(9) // from before the reset
