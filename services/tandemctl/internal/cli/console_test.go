@@ -1,14 +1,19 @@
 package cli
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/spawn"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestConsoleRefusesWrongFlags(t *testing.T) {
@@ -53,4 +58,29 @@ func TestConsoleStartsWhileAllNodesAreDown(t *testing.T) {
 	if code := stop(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
+}
+
+func TestConsoleServesARenewedCertificate(t *testing.T) {
+	served, renewed := servicetest.SelfSigned(t), servicetest.SelfSigned(t)
+	out, _, stop := startCtl(t, clienttest.Start(t, clienttest.Options{}).Addr(),
+		"console", "--listen", "127.0.0.1:0", "--https-cert", served+".crt", "--https-key", served+".key")
+	defer stop()
+	out.waitFor(t, "read-only")
+	addr := regexp.MustCompile(`https://([^/]+)`).FindStringSubmatch(out.String())[1]
+	wantCertificateOfFile := func() {
+		t.Helper()
+		text, err := os.ReadFile(served + ".crt")
+		testkit.Must(t, err)
+		trusted := x509.NewCertPool()
+		trusted.AppendCertsFromPEM(text)
+		dialer := tls.Dialer{Config: &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS12}}
+		conn, err := dialer.DialContext(t.Context(), "tcp", addr)
+		testkit.Must(t, err)
+		testkit.Must(t, conn.Close())
+	}
+	wantCertificateOfFile()
+	for _, ending := range []string{".crt", ".key"} {
+		testkit.Must(t, os.Rename(renewed+ending, served+ending))
+	}
+	wantCertificateOfFile()
 }
