@@ -160,6 +160,7 @@ type step[E Entry] struct {
 	entry  E     // to create; or, with fields, what to set
 	fields []string
 	create bool
+	copied bool // The entry to create is modelled on another broker group's entry, so it needs no defaults.
 	done   bool // An earlier call has made the change here.
 }
 
@@ -168,6 +169,8 @@ func (s *step[E]) after(made func(E) E) E {
 	switch {
 	case !s.chosen || s.create && s.before != nil:
 		return s.before
+	case s.copied:
+		return s.entry
 	case s.create:
 		return made(s.entry)
 	case s.before == nil:
@@ -241,7 +244,8 @@ func (t Table[E]) Update(ctx context.Context, e E, fields []string, o ChangeOpti
 	model := slices.IndexFunc(steps, func(s *step[E]) bool { return s.before != nil })
 	for _, s := range steps {
 		if o.Create && model >= 0 && s.before == nil && s.err == nil {
-			s.create, s.entry = true, merged(steps[model].before, overAttributes(steps[model].before, e, o), fields)
+			s.create, s.copied = true, true
+			s.entry = merged(steps[model].before, overAttributes(steps[model].before, e, o), fields)
 		}
 	}
 	return whereFound(t.apply(ctx, steps, o))
@@ -321,6 +325,9 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 	}
 	if !s.create {
 		return t.of(c).Update(ctx, s.entry, s.fields, o.Create, config.Condition{Etag: o.Etag})
+	}
+	if s.copied && !proto.Equal(t.made(s.entry), s.entry) { // Create would replace 0 queues with the default.
+		return t.of(c).Update(ctx, s.entry, []string{"*"}, true, config.Condition{})
 	}
 	e, err := t.of(c).Create(ctx, s.entry, nil)
 	if !clustered || errdefs.ClassOf(err) != errdefs.AlreadyExists {

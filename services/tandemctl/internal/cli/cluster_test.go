@@ -14,6 +14,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
@@ -202,6 +203,12 @@ func differencesBetweenTables(s *stage) {
 	s.soon("status", "note: broker-b lacks topics that others have: half", "all is well")
 	s.run("topic update half --perm r", exitOK, "broker-a half 3 3 r", "broker-b is left out")
 	s.run("topic update half --create", exitOK, "broker-b half 3 3 r")
+	drained := &config.Topic{Name: "drained", ReadQueues: 3}
+	_, err := s.groups[0].Config.Topics().Update(s.t.Context(), drained, []string{"read_queues", "write_queues"}, true,
+		config.Condition{})
+	s.must(err)
+	s.run("topic update drained --create", exitOK, "broker-b drained 3 0 rw")
+	s.run("topic delete drained --yes", exitOK)
 	s.run("group update billing --consume-enable --broker broker-b", exitOK)
 	s.until("status", exitFailed, "consumer groups have different settings in the broker groups: billing", "1 problem")
 	s.run("group update billing --consume-enable", exitOK)
