@@ -31,8 +31,8 @@ const (
 	// The master at the other site hands over to the storage, and its site then copies the storage. A fenced storage
 	// rejoins first.
 	SiteAction_SITE_ACTION_SWITCH SiteAction = 1
-	// The storage's fenced site copies the other site. Messages that only the fenced site has are truncated and kept
-	// under rollback/, and its topics, offsets and accounts are replaced.
+	// The storage's fenced site copies the other site. Messages that only the fenced site has are moved from its log
+	// to the folder rollback/, and its topics, offsets and accounts are replaced.
 	SiteAction_SITE_ACTION_REJOIN SiteAction = 2
 	// The storage's site serves again with the data that it has, and fences the standby.
 	SiteAction_SITE_ACTION_UNFENCE SiteAction = 3

@@ -125,8 +125,9 @@ func SiteWarnings(s *client.NodeStatus, action storagev1.SiteAction) (all []Warn
 		return append(copyAgeWarning(s), serious("STANDBY_GIVEN_UP", "Messages, topics, offsets and accounts that only the "+
 			"standby has are given up.\nIf it still runs out of reach, both sites will take sends.")...)
 	case !site.GetCopies():
-		all = serious("HISTORY_GIVEN_UP", "Messages that only this site has are truncated and kept (tandemctl rollback "+
-			"list).\nIts topics, offsets and accounts are replaced by those of the other site.")
+		all = serious("HISTORY_GIVEN_UP", "Messages that only this site has are moved out of its log; "+
+			"`tandemctl rollback list` shows them.\n"+
+			"Its topics, offsets and accounts are replaced by those of the other site.")
 	}
 	if action == storagev1.SiteAction_SITE_ACTION_SWITCH && site.GetStandby() {
 		all = append(all, Warning{

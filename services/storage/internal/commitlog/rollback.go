@@ -5,7 +5,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 )
 
-// Kept is a range that was truncated and kept.
+// Kept is a range of the log that was saved before it was truncated.
 type Kept = truncation.SavedRange
 
 // RollbackDir is the folder of kept ranges, within a storage's folder. Each range has a folder of its name there, with
