@@ -67,10 +67,14 @@ func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.
 func (ld resender) Consumers(name string) *resend.Consumers {
 	r := &resend.Consumers{
 		Group: name, HasOffsetsIn: map[string]bool{}, LiteParent: ld.liteParentOf(name),
-		TopicTable: ld.opts.Tables.Snapshot(entry.Topics), OffsetTable: ld.opts.Tables.Snapshot(entry.ConsumerOffsets),
+		TopicTable: ld.opts.Tables.Snapshot(entry.Topics), RelatedOffsets: map[string]bool{},
 	}
 	for key, offsets := range ld.opts.Tables.AllOffsets("") {
-		if topic, group, _ := entry.SplitOffsetKey(key); group == name && offsets.HasAnyOffset() {
+		switch topic, group, _ := entry.SplitOffsetKey(key); {
+		case !offsets.HasAnyOffset():
+		case resend.MayShareRetryTopic(name, group):
+			r.RelatedOffsets[key] = true
+		case group == name:
 			r.HasOffsetsIn[topic] = true
 			if !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
 				r.Topics = append(r.Topics, topic)

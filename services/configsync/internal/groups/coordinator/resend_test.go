@@ -154,8 +154,8 @@ func TestResendsThatAreRefused(t *testing.T) {
 		r.must(k.Put(r.t.Context(), &storagev1.Message{
 			Topic: "%DLQ%G", Body: []byte{1}, Properties: map[string]string{rocketmq.PropertyDeadTopic: "unread"},
 		}, 0))
-		// The classic consumers of group G_T read %RETRY%G_T too.
-		_, err := r.tables.CommitOffsets(r.t.Context(), []table.Commit{{Topic: "%RETRY%G_T", Group: "G_T"}}, true)
+		// The classic consumers of group G_T read %RETRY%G_T too. Their first commit has not been saved yet.
+		_, err := r.tables.CommitOffsets(r.t.Context(), []table.Commit{{Topic: "%RETRY%G_T", Group: "G_T"}}, false)
 		r.must(err)
 		results, err := k.resend(0, 1, 2)
 		r.must(err)

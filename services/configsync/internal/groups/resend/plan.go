@@ -32,8 +32,10 @@ type Consumers struct {
 	// LiteParent is the topic whose lite topics the group reads, or "".
 	LiteParent string
 
-	// TopicTable and OffsetTable are the node's tables.
-	TopicTable, OffsetTable *table.Table
+	// TopicTable is the node's table of topics.
+	TopicTable *table.Table
+	// RelatedOffsets has the key of each topic and group with an offset, for the groups that MayShareRetryTopic names.
+	RelatedOffsets map[string]bool
 }
 
 // planRetryCopy makes the copy of a dead letter, or refuses it. An error concerns all dead letters of the group.
@@ -98,6 +100,11 @@ func (c Consumers) keepPriority(r *deadLetter, origin string) {
 	}
 }
 
+// MayShareRetryTopic reports whether the names of two groups allow them to have a retry topic in common.
+func MayShareRetryTopic(a, b string) bool {
+	return strings.HasPrefix(a, b+"_") || strings.HasPrefix(b, a+"_")
+}
+
 // groupWithSameRetryTopic returns another group that would get a retry of a topic, or "". The classic consumers of the
 // group a_b have the same retry topic as the sharing members of the group a in the topic b.
 func (c Consumers) groupWithSameRetryTopic(origin string) string {
@@ -109,7 +116,7 @@ func (c Consumers) groupWithSameRetryTopic(origin string) string {
 		}
 		topic = origin
 	}
-	if !c.OffsetTable.Offsets(topic, other).HasAnyOffset() {
+	if !c.RelatedOffsets[entry.OffsetKey(topic, other)] {
 		return ""
 	}
 	return other
