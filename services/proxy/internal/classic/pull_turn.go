@@ -57,7 +57,8 @@ func (c *cursor) isStillServedBy(by *coordinator.Serving) bool {
 }
 
 // stillWantsRead reports whether a read that has begun at an offset is still of use. Most checks of a position change
-// nothing, so a read outlasts them unless the coordinator or its verdict changes. Any goroutine may call it.
+// nothing, so a read outlasts them unless the coordinator changes, the verdict is not Stay, or the messages are of a
+// deleted topic. Any goroutine may call it.
 func (c *cursor) stillWantsRead(by *coordinator.Serving, offset int64) bool {
 	if by.StandIn == nil && c.broker.Down() {
 		return false
@@ -65,7 +66,9 @@ func (c *cursor) stillWantsRead(by *coordinator.Serving, offset int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state := c.position.State()
-	awaitsSameCoordinator := state == position.Unchecked && proto.Equal(c.broker.lastCoordinator.Load(), by)
+	// The position of a consumer that is not using its queue is checked only at its next step, so no verdict would come.
+	awaitsSameCoordinator := state == position.Unchecked && c.position.MayBeUsingQueue(time.Now()) &&
+		proto.Equal(c.broker.lastCoordinator.Load(), by)
 	return c.group == toolsGroup ||
 		(state == position.Accepted || awaitsSameCoordinator) && proto.Equal(c.checkedBy, by) && offset >= c.firstOffset
 }

@@ -2,6 +2,7 @@ package classic
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/services/internal/position"
@@ -28,6 +29,10 @@ func TestWhichChecksEndASlowRead(t *testing.T) {
 		"the verdict Wait":    {func(c *cursor) { check(c, firstSession, position.Wait) }, false},
 		"a deleted topic":     {func(c *cursor) { c.firstOffset = offset + 1 }, false},
 		"another coordinator": {func(c *cursor) { check(c, nextSession, position.Stay) }, false},
+		"a check that waits for the consumer's next step": {func(c *cursor) {
+			c.position.ObserveUnlock()
+			c.position.Invalidate()
+		}, false},
 		"a check that is due after the verdict Move": {func(c *cursor) {
 			check(c, firstSession, position.Move)
 			c.position.Invalidate()
@@ -39,6 +44,7 @@ func TestWhichChecksEndASlowRead(t *testing.T) {
 	} {
 		c := &cursor{groupQueue: groupQueue{broker: &Broker{Broker: new(route.Broker)}}, position: position.New()}
 		c.broker.lastCoordinator.Store(&coordinator.Serving{Session: firstSession})
+		c.position.ObservePull(position.Client{}, offset, position.OffsetLookup{}, time.Now())
 		check(c, firstSession, position.Stay)
 		by := c.checkedBy
 		tc.change(c)
