@@ -34,7 +34,7 @@ type Consumers struct {
 
 	// TopicTable is the node's table of topics.
 	TopicTable *table.Table
-	// RelatedOffsets has the key of each topic and group with an offset, for the groups that MayShareRetryTopic names.
+	// RelatedOffsets has the offset keys of the other groups that may share a retry topic with Group.
 	RelatedOffsets map[string]bool
 }
 
