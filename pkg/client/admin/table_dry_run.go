@@ -63,5 +63,5 @@ func (d dryEntries[E]) Update(ctx context.Context, e E, fields []string, create 
 	case errdefs.ClassOf(err) != errdefs.NotFound:
 		return nil, err
 	}
-	return d.made(e), nil
+	return merged(d.made(e), e, fields), nil
 }

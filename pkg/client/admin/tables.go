@@ -160,7 +160,7 @@ type step[E Entry] struct {
 	entry  E     // to create; or, with fields, what to set
 	fields []string
 	create bool
-	copied bool // The entry to create is modelled on another broker group's entry, so it needs no defaults.
+	copied bool // The entry to create is modelled on another broker group's entry, so it must not get defaults.
 	done   bool // An earlier call has made the change here.
 }
 

@@ -207,6 +207,14 @@ func differencesBetweenTables(s *stage) {
 	_, err := s.groups[0].Config.Topics().Update(s.t.Context(), drained, []string{"read_queues", "write_queues"}, true,
 		config.Condition{})
 	s.must(err)
+	c, err := admin.Open(s.t.Context(), []string{s.addr}, admin.Options{})
+	s.must(err)
+	defer c.Close()
+	planned, err := c.TopicTable().Update(s.t.Context(), drained, []string{"read_queues"},
+		admin.ChangeOptions{Create: true, DryRun: true})
+	if s.must(err); len(planned) != 2 || planned[1].Value.After.GetWriteQueues() != 0 {
+		s.t.Errorf("the dry run reports %v", planned)
+	}
 	s.run("topic update drained --create", exitOK, "broker-b drained 3 0 rw")
 	s.run("topic delete drained --yes", exitOK)
 	s.run("group update billing --consume-enable --broker broker-b", exitOK)
