@@ -158,6 +158,14 @@ func (c *Catalogue) viewIfIndexedTo(offset int64) *view {
 	return nil
 }
 
+// viewIfReadableTo is viewIfIndexedTo for a view that also knows from which archives its records are to be fetched.
+func (c *Catalogue) viewIfReadableTo(offset int64) *view {
+	if v := c.viewIfIndexedTo(offset); v == emptyView || v != nil && v.sources != nil {
+		return v
+	}
+	return nil
+}
+
 // matchesHistory reports whether the pages belong to the node's epoch history. Only a new epoch changes the answer.
 func (c *Catalogue) matchesHistory(v *view) bool {
 	if id := c.opts.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.verifiedEpochID.Load() {
@@ -184,7 +192,7 @@ func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 	}
 	timeout := time.NewTimer(indexWaitTimeout)
 	defer timeout.Stop()
-	for changed := c.Changed(); c.viewIfIndexedTo(offset) == nil; changed = c.Changed() {
+	for changed := c.Changed(); c.viewIfReadableTo(offset) == nil; changed = c.Changed() {
 		select {
 		case <-changed:
 		case <-timeout.C:

@@ -44,8 +44,8 @@ func serveRead[T any](
 	try := func(ctx context.Context) (value T, size int64, err error) {
 		for {
 			first := c.opts.Node.First()
-			v := c.viewIfIndexedTo(first)
-			if v == nil || v != emptyView && v.sources == nil {
+			v := c.viewIfReadableTo(first)
+			if v == nil {
 				c.wakeUrgently.Send()
 				return value, 0, errNotLoaded
 			}

@@ -72,6 +72,7 @@ type world struct {
 	room               int64 // for blocks; 0 leaves the default
 	parents            []SourceArchive
 	parentFails        atomic.Bool
+	sourcesDelay       atomic.Int64 // It is the time that the search for the archives takes.
 	*Catalogue
 	stop func()
 
@@ -145,7 +146,10 @@ func (w *world) launch() {
 	c, err := New(Options{
 		FS: w.fs, PageFolder: w.folder, URL: w.url, FormerURL: w.formerURL, Node: node{w},
 		Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
-		Sources: func(_ context.Context, id uint64) ([]SourceArchive, error) {
+		Sources: func(ctx context.Context, id uint64) ([]SourceArchive, error) {
+			if d := time.Duration(w.sourcesDelay.Load()); d > 0 && !backoff.Sleep(ctx, d) {
+				return nil, ctx.Err()
+			}
 			if w.parentFails.Load() {
 				return nil, parents.ErrFails
 			}

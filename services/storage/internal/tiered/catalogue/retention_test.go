@@ -1,0 +1,32 @@
+package catalogue
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+// After a restart, the pages on the disk reach the offset before the bucket has named the archives.
+func TestRetentionWaitsUntilTheArchivesAreFound(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w := newWorld(t, 4096, 4096).start()
+		w.fill(2, 100, qa)
+		w.AwaitIndexed(w.end()) // Retention keeps the files after all.
+		w.sourcesDelay.Store(int64(indexWaitTimeout / 2))
+		w.start().remove(w.end()).verify(qa)
+	})
+}
+
+func TestRetentionDoesNotWaitLongForTheArchives(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w := newWorld(t, 4096, 4096).start()
+		w.fill(2, 100, qa)
+		w.AwaitIndexed(w.end())
+		w.sourcesDelay.Store(int64(time.Hour))
+		began := time.Now()
+		if w.start().remove(w.end()); time.Since(began) > indexWaitTimeout {
+			t.Errorf("retention has waited for %v", time.Since(began))
+		}
+	})
+}
