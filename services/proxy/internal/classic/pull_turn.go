@@ -57,8 +57,8 @@ func (c *cursor) isStillServedBy(by *coordinator.Serving) bool {
 }
 
 // stillWantsRead reports whether a read that has begun at an offset is still of use. Most checks of a position change
-// nothing, so a read outlasts them unless the coordinator changes, the verdict is not Stay, or the messages are of a
-// deleted topic. Any goroutine may call it.
+// nothing, so a read outlasts them unless the coordinator changes, the verdict is not Stay, no verdict will come, or
+// the messages are of a deleted topic. Any goroutine may call it.
 func (c *cursor) stillWantsRead(by *coordinator.Serving, offset int64) bool {
 	if by.StandIn == nil && c.broker.Down() {
 		return false
