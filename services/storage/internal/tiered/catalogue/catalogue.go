@@ -197,7 +197,7 @@ func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 		case <-changed:
 		case <-timeout.C:
 			// A busy log asks for more in each round, so a slow catalogue might never get there in time.
-			if v := c.view.Load(); v != nil && c.matchesHistory(v) {
+			if v := c.view.Load(); v != nil && v.sources != nil && c.matchesHistory(v) {
 				return min(max(first, v.indexedEnd()-v.indexedEnd()%c.opts.Node.FileSize()), offset)
 			}
 			return first

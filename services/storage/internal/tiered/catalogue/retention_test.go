@@ -18,15 +18,15 @@ func TestRetentionWaitsUntilTheArchivesAreFound(t *testing.T) {
 	})
 }
 
-func TestRetentionDoesNotWaitLongForTheArchives(t *testing.T) {
+func TestFilesStayWhileTheArchivesAreNotFound(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		w := newWorld(t, 4096, 4096).start()
 		w.fill(2, 100, qa)
 		w.AwaitIndexed(w.end())
 		w.sourcesDelay.Store(int64(time.Hour))
 		began := time.Now()
-		if w.start().remove(w.end()); time.Since(began) > indexWaitTimeout {
-			t.Errorf("retention has waited for %v", time.Since(began))
+		if got := w.start().AwaitIndexed(w.end()); got != 0 || time.Since(began) > indexWaitTimeout {
+			t.Errorf("after %v, retention may go to %d", time.Since(began), got)
 		}
 	})
 }
