@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -33,7 +34,7 @@ func (m *method) onlyAuditStream(next grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, ss grpc.ServerStream) error {
 		s := &auditedStream{ServerStream: ss}
 		err := next(srv, s)
-		m.audit(m.g.callerOf(ss.Context(), m.name), "", s.request, err)
+		m.audit(m.g.callerOf(ss.Context(), m.name), "", s.request.get(), err)
 		return err
 	}
 }
@@ -41,15 +42,33 @@ func (m *method) onlyAuditStream(next grpc.StreamHandler) grpc.StreamHandler {
 // auditedStream keeps the first request.
 type auditedStream struct {
 	grpc.ServerStream
-	request any
+	request firstRequest
 }
 
 func (s *auditedStream) RecvMsg(req any) error {
 	err := s.ServerStream.RecvMsg(req)
-	if err == nil && s.request == nil {
-		s.request = req
+	if err == nil {
+		s.request.keep(req)
 	}
 	return err
+}
+
+// firstRequest holds the first request of a stream. A handler may receive on a goroutine that outlasts it, so a
+// request can arrive while the call is audited.
+type firstRequest struct{ kept atomic.Pointer[any] }
+
+func (f *firstRequest) keep(req any) {
+	if f.kept.Load() == nil {
+		f.kept.Store(new(req))
+	}
+}
+
+// get returns nil if no request has arrived.
+func (f *firstRequest) get() any {
+	if req := f.kept.Load(); req != nil {
+		return *req
+	}
+	return nil
 }
 
 // maxAuditedFields bounds the values that one line names.

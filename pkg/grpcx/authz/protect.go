@@ -259,7 +259,7 @@ func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 			err = *lost
 		}
 		if m.audited && (!m.byRequest || s.passed.Load()) { // Otherwise the log has a denial.
-			m.audit(c, account, s.request, err)
+			m.audit(c, account, s.request.get(), err)
 		}
 		return err
 	}
@@ -272,7 +272,7 @@ type stream struct {
 	c          *Caller
 	ctx        context.Context //nolint:containedctx // a stream has one
 	oneRequest bool
-	request    any                   // the first request of an audited call, once it is read
+	request    firstRequest          // is kept only for an audited call
 	passed     atomic.Bool           // a request has passed its checks
 	lost       atomic.Pointer[error] // why a change has ended the stream
 }
@@ -291,8 +291,8 @@ func (s *stream) RecvMsg(req any) error {
 	if lost := s.lost.Load(); lost != nil && err == nil {
 		return *lost
 	}
-	if err == nil && s.m.audited && s.request == nil {
-		s.request = req
+	if err == nil && s.m.audited {
+		s.request.keep(req)
 	}
 	if err == nil && s.m.byRequest {
 		if err = s.m.checkRequest(s.c, req, s.oneRequest); err == nil {
