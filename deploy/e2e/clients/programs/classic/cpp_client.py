@@ -14,6 +14,7 @@ import traceback
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from rocketmq.client import Message, Producer, PullConsumer, PushConsumer, SendStatus
@@ -43,6 +44,12 @@ def copy(m: Any) -> Got:
     return Got(texts[0], texts[1], texts[2], texts[3], m.reconsume_times + 1, time.monotonic())
 
 
+def idle_heartbeats() -> int:
+    """Counts the rounds of heartbeats in which a client of this process knew no broker yet."""
+    logs = Path.home().glob(f"logs/rocketmq-cpp/{os.getpid()}_*")
+    return sum(log.read_bytes().count(b"sendheartbeat brokeradd is empty") for log in logs)
+
+
 def start(c: Any, role: str) -> Any:
     """The role "impostor" is the producer with a wrong secret."""
     c.set_namesrv_addr(names)
@@ -50,7 +57,12 @@ def start(c: Any, role: str) -> Any:
         secret = "wrong" if role == "impostor" else os.environ["TANDEM_SECRET_KEY"]
         c.set_session_credentials(f"{stem}-{role.replace('impostor', 'producer')}", secret, "LOCAL")
     started.append(c)
+    before = idle_heartbeats()
     c.start()
+    # The library has one round of heartbeats at its start, and another 10 ms later. A request that meets the second
+    # round fails inside the library (see compatibility.md). Only a push consumer repeats its requests later.
+    if not isinstance(c, PushConsumer):
+        wait(lambda: idle_heartbeats() >= before + 2, lambda: "the library has not logged its first heartbeats")
     return c
 
 
