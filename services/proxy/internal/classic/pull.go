@@ -359,8 +359,9 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 		return c, nil, err
 	}
 	cursor.withPosition(func(at *position.Position) {
-		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
-		if p.consumerKind != position.MaySeek || !at.IsOffsetJump(max(p.askedOffset, 0)) {
+		// A client library abandons its pull at a seek or a reset, so a late answer to that pull does not move the consumer.
+		// Only the application of a plain consumer gets every answer.
+		if p.consumerKind == position.Plain || !at.IsOffsetJump(max(p.askedOffset, 0)) {
 			at.ObservePullAnswer(p.nextOffset)
 		}
 		if errors.Is(err, coordinator.ErrOtherLog) {
