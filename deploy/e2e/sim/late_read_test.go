@@ -15,11 +15,12 @@ import (
 // A push consumer follows a reset while the read for its earlier pull is still on a thin link. The consumer ignores
 // the answer to that pull, so the answer must not let a commit from before the reset count.
 func TestALateReadDoesNotUndoAReset(t *testing.T) {
+	const largeSize = 200_000
 	onStage(t, "sync", world.Services, func(s *stage) {
 		proxy := s.world.Proxies[0]
 		s.addTopic("orders", "NORMAL", 1)
 		c := s.classicCallerAt(proxy)
-		for _, size := range []int{100, 100, 4_000_000} {
+		for _, size := range []int{100, 100, largeSize} {
 			c.send("orders", 0, size, "").wait()
 		}
 		begin := func(code int32, fields map[string]string) *pendingCall {
@@ -43,10 +44,15 @@ func TestALateReadDoesNotUndoAReset(t *testing.T) {
 			`"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"orders"}]}]}`)).wait()
 		expectNext(pull(0, 2), "2")
 
-		s.moveApart(simnet.Path{RoundTrip: 10 * time.Millisecond, Rate: 1e6}, proxy)
+		// The link is thin only for the answer of the read, which then needs 4 s. Any other answer that entered the thin
+		// link would wait behind it, and would hold up its connection to the config sync node.
+		time.Sleep(1250 * time.Millisecond) // The first commit is saved, and no periodic call is due.
+		s.moveApart(simnet.Path{Rate: largeSize / 4}, proxy)
 		late := pull(2, 1)
-		time.Sleep(200 * time.Millisecond) // The read has begun, and needs 4 s.
-		s.moveApart(simnet.Path{}, proxy)  // Only the bytes that are on their way stay slow.
+		for s.master.Host.Carried(proxy.Host) < largeSize && time.Since(late.began) < time.Second {
+			time.Sleep(100 * time.Microsecond)
+		}
+		s.moveApart(simnet.Path{}, proxy)
 		_, err = tables.Offsets().Reset(s.t.Context(), &config.ResetRequest{
 			Group: "readers", Topic: "orders", To: &configsyncv1.ResetRequest_Earliest{Earliest: true},
 		})
