@@ -29,6 +29,7 @@ var all = []Release{
 	{5, "aca3a0a5"},
 	{6, "032b49d9"},
 	{7, "388914c0"},
+	{8, "96f5b1d2"},
 }
 
 // Name is what the files and folders of the release are called: release1.
