@@ -280,11 +280,11 @@ pauses: build ## Measure failed sends and pauses of 36 clients in restarts and f
 	@$(call play,pauses,$(call subtests,Pause,$(SCENES)),-parallel 2 $(if $(SETUPS),-setups $(SETUPS)))
 
 # With OMIT=1, each procedure must fail without any one of its needed steps. It needs Java 17, Maven and iproute2.
-# Variables: SCENES=upgrade,add-node RELEASE5=folder RELEASE7=folder
+# Variables: SCENES=upgrade,add-node RELEASE5=folder RELEASE7=folder RELEASE8=folder
 .PHONY: procedures
 procedures: build ## Run the commands of the manual's procedures on machines in namespaces.
 	@$(call play,procedures,$(call subtests,$(if $(filter-out 0,$(OMIT)),Omit,Procedure),$(SCENES)), \
-	  -parallel 3 -release5='$(RELEASE5)' -release7='$(RELEASE7)')
+	  -parallel 3 -release5='$(RELEASE5)' -release7='$(RELEASE7)' -release8='$(RELEASE8)')
 
 # Members are killed, frozen, cut off and wiped, and meet a full disk and nodes of another group.
 # Variables: DURATION=10m SEED=n
@@ -292,10 +292,10 @@ procedures: build ## Run the commands of the manual's procedures on machines in 
 torture-ledger: build ## Put ledgers under load and faults, and check their histories.
 	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0),$(may-mount))
 
-# Variables: SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,purge
+# Variables: SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,upgrade7,purge
 .PHONY: ledger-scenes
 ledger-scenes: build ## Upgrade a ledger under load, and append 20 million entries within 1 GiB.
-	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 upgrade6 purge)))
+	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 upgrade6 upgrade7 purge)))
 
 # LAYOUT=witness plays the scenes faults and rolling on a pair with a witness.
 # Variables: DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n

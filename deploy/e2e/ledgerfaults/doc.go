@@ -34,6 +34,7 @@
 //	upgrade3, upgrade4  the same from releases 3 and 4, which refuse no change. From release 4 on, a group has an id
 //	upgrade5            the same from release 5
 //	upgrade6            the same from release 6
+//	upgrade7            the same from release 7
 //	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
 //	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //

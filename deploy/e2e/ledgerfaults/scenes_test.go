@@ -43,6 +43,7 @@ func TestUpgrade3(t *testing.T) { playUpgrade(t, "49120c69", false) }
 func TestUpgrade4(t *testing.T) { playUpgrade(t, "07bc0d2e", false) }
 func TestUpgrade5(t *testing.T) { playUpgrade(t, "aca3a0a5", false) }
 func TestUpgrade6(t *testing.T) { playUpgrade(t, "032b49d9", false) }
+func TestUpgrade7(t *testing.T) { playUpgrade(t, "388914c0", false) }
 
 func TestPurge(t *testing.T) {
 	playTask(t, func(ctx context.Context, s *scene) { s.purge(ctx, purgeSize{*purgeEntries, *purgeLimit}) })

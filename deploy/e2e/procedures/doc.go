@@ -10,7 +10,7 @@
 //     `install-pair`.
 //   - Separate services (deploy/docs/guides/install-services.md): `install-services`, `add-services`,
 //     `remove-services`.
-//   - Upgrade (deploy/docs/UPGRADE.md), from 0.7.0: `upgrade`, `upgrade-pair`, `upgrade-services`, `upgrade-ledger`;
+//   - Upgrade (deploy/docs/UPGRADE.md), from 0.8.0: `upgrade`, `upgrade-pair`, `upgrade-services`, `upgrade-ledger`;
 //     `upgrade-old-settings` begins with local routes and an unlisted standby.
 //   - The same page, from 0.5.0: `upgrade5`, `upgrade5-standby`.
 //   - Change nodes (deploy/docs/guides/change-cluster.md): `add-node`, `remove-node`, `replace-node`.
@@ -55,7 +55,7 @@
 //     witness's record; the forced promotion of the snapshot. The witness is a `broker` in both forms.
 //   - `two-groups`: two broker groups move to their standbys, where a new account reads from both; no applications
 //     run.
-//   - `upgrade-standby`: an upgrade from 0.7.0; restores of its archive and its backup; two switches.
+//   - `upgrade-standby`: an upgrade from 0.8.0; restores of its archive and its backup; two switches.
 //
 // These scenes omit Kubernetes. `make archive` plays buckets.
 //
@@ -85,8 +85,9 @@
 // Each command and each YAML block is a step. TestOmit plays the procedures once for each needed step, without
 // that step and without applications, and they must then fail. It skips the steps that only check something.
 //
-// `make procedures OMIT=1` runs that test. `RELEASE5=folder` and `RELEASE7=folder` name programs of 0.5.0 and 0.7.0
-// that are already built. After a failure, `operator.log` in the procedure's folder has each command and its output.
+// `make procedures OMIT=1` runs that test. `RELEASE5=folder` and `RELEASE8=folder` name programs of 0.5.0 and 0.8.0
+// that are already built. With `RELEASE7=folder`, the upgrades from 0.8.0 begin with those programs of 0.7.0 instead.
+// After a failure, `operator.log` in the procedure's folder has each command and its output.
 // To repeat one trial, name its test, as in `go test ./deploy/e2e/procedures -v -run 'Procedure/add-node$'`.
 //
 // What differs from real machines: systemctl, scp and runuser are stand-ins, log files have 8 MiB, and a restarted

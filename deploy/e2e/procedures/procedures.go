@@ -156,7 +156,7 @@ func ledgerProcedures() []procedure {
 	return []procedure{
 		{name: "install-ledger", isLedger: true, task: []section{install}},
 		{name: "change-ledger", isLedger: true, setup: []section{install}, task: changes},
-		{name: "upgrade-ledger", isLedger: true, from: release7, setup: []section{install}, task: []section{
+		{name: "upgrade-ledger", isLedger: true, from: release8, setup: []section{install}, task: []section{
 			newSection(upgradePage, install.reached, "Upgrade a ledger"), changes[0],
 		}},
 		{name: "recover-ledger", isLedger: true, setup: []section{install, changes[0]}, task: []section{

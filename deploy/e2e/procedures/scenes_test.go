@@ -23,7 +23,8 @@ var (
 	idle     = flag.Bool("idle", false, "run no applications, which is quicker while a page is being written")
 	prebuilt = map[string]*string{
 		release5: flag.String("release5", "", "folder of the programs of release 5; empty: they are built"),
-		release7: flag.String("release7", "", "folder of the programs of release 7; empty: they are built"),
+		release7: flag.String("release7", "", "folder of the programs of release 7, to upgrade from in place of 8"),
+		release8: flag.String("release8", "", "folder of the programs of release 8; empty: they are built"),
 	}
 )
 
@@ -75,7 +76,11 @@ func (t trial) test(test *testing.T) {
 	rig.Play(test, func(ctx context.Context, r *rig.Run) {
 		rig.NeedMachines(ctx)
 		p := procedureNamed(t.Procedure)
-		t.Dir, t.Releases = filepath.Join(r.Root, p.name), unpackReleases(r.Bin, p.from)
+		t.From = p.from
+		if t.From == release8 && *prebuilt[release7] != "" {
+			t.From = release7
+		}
+		t.Dir, t.Releases = filepath.Join(r.Root, p.name), unpackReleases(r.Bin, t.From)
 		if t.WithApplications && !p.isLedger {
 			installed := rig.Shared("clients", func(ctx context.Context, r *rig.Run) trial {
 				return trial{ClientsDir: r.Root, Clients: clients.SteadyJava(ctx, r.Root)}

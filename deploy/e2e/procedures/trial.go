@@ -17,7 +17,7 @@ import (
 
 const (
 	// The folders of the unpacked releases have these names. An earlier release is named by its commit.
-	thisRelease, release5, release7 = "this", "aca3a0a5", "388914c0"
+	thisRelease, release5, release7, release8 = "this", "aca3a0a5", "388914c0", "96f5b1d2"
 
 	// patience covers a classic client that needs two new routes. A trial without a needed step often fails by a
 	// command that never ends, so such trials have less.
@@ -30,6 +30,8 @@ const greeting = "hello"
 // trial is one play of a procedure. The harness passes it as JSON to an isolated copy of itself.
 type trial struct {
 	Procedure string
+	// From is the earlier release that the setup installs, if any.
+	From string
 	// Omit is the place of the step that is left out, if any.
 	Omit             string
 	Releases, Dir    string
@@ -124,8 +126,8 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 		s.playSections(ctx, p.task[0])
 		return p.task[1:]
 	}
-	if p.from != "" {
-		s.release = p.from
+	if s.From != "" {
+		s.release = s.From
 	}
 	// No step of the setup is left out, so a shorter patience would only fail it on a busy machine.
 	s.limit.Patience = patience

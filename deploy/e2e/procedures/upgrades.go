@@ -12,7 +12,7 @@ const standbyUpgradeHeading, sharedRoutesHeading = "Upgrade a standby", "Turn on
 // upgradeOf upgrades what the last release has installed. Its routes are shared, so no send may fail.
 func upgradeOf(name string, install section, headings ...string) procedure {
 	return procedure{
-		name: name, from: release7, setup: []section{install},
+		name: name, from: release8, setup: []section{install},
 		task: []section{
 			newSection(upgradePage, hasBackup, "Upgrade"), newSection(upgradePage, install.reached, headings...),
 		},
