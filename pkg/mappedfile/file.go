@@ -270,6 +270,18 @@ func (f *File) Sync() error {
 	return nil
 }
 
+// SyncPart is Sync for the n bytes at a position. Where the file system cannot sync a part, it syncs the whole file.
+func (f *File) SyncPart(pos, n int64) error {
+	part, ok := f.file.(vfs.PartSyncer)
+	if !ok {
+		return f.Sync()
+	}
+	if err := part.SyncPart(pos, n); err != nil {
+		return ErrSync.With("file", Name(f.start)).Wrap(err)
+	}
+	return nil
+}
+
 // DataEnd returns an offset after which the file has only zeros, as far as the file system knows that without reading.
 func (f *File) DataEnd() int64 { return f.start + vfs.DataEnd(f.file, f.size) }
 

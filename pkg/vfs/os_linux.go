@@ -72,6 +72,22 @@ func (o *osFile) Zero(off, n int64) error {
 
 func (o *osFile) Sync() error { return o.do("fdatasync", unix.Fdatasync) }
 
+// SyncPart implements PartSyncer. Linux has an fdatasync for a range only as the msync of a shared mapping, which also
+// covers the bytes that were written without it. That is relied on only for the file systems that InPlace knows.
+func (o *osFile) SyncPart(off, n int64) error {
+	if !o.InPlace() {
+		return o.Sync()
+	}
+	return o.do("msync", func(fd int) error {
+		before := off % int64(os.Getpagesize())
+		mem, err := unix.Mmap(fd, off-before, int(before+n), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		if err != nil { // Memory is scarce, or the file is only open for reading.
+			return unix.Fdatasync(fd)
+		}
+		return cmp.Or(unix.Msync(mem, unix.MS_SYNC), unix.Munmap(mem))
+	})
+}
+
 // InPlace knows the file systems that overwrite in place. What lies below an overlay or a network is not known.
 func (o *osFile) InPlace() bool {
 	var st unix.Statfs_t

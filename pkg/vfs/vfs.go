@@ -108,6 +108,12 @@ type File interface {
 	Close() error
 }
 
+// PartSyncer is a File of which some bytes can be made durable without a wait for the others.
+type PartSyncer interface {
+	// SyncPart is Sync for bytes [off, off+n), which lie within the file. It may make other bytes durable too.
+	SyncPart(off, n int64) error
+}
+
 // Mapping is a mapped file.
 type Mapping interface {
 	// Bytes is the mapped memory; it must not be touched after Close. Concurrent access needs the caller's order.

@@ -272,6 +272,18 @@ func (f *file) sync() {
 	f.synced.reserved = f.live.reserved.clone()
 }
 
+// syncPart makes the pages of [off, off+n) durable, and no others.
+func (f *file) syncPart(off, n int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	end := min(pagesFor(off+n), len(f.live.pages))
+	f.synced.table(end)
+	for i := int(off / pageSize); i < end; i++ {
+		f.synced.pages[i] = f.durablePage(i)
+	}
+	f.synced.size = max(f.synced.size, min(f.live.size, int64(pagesFor(off+n))*pageSize))
+}
+
 // syncFailed does what Linux does: the dirty pages are clean now, and nothing of them is durable.
 func (f *file) syncFailed() {
 	f.mu.Lock()
@@ -301,7 +313,7 @@ func (f *file) eachDirty(do func(i int)) {
 	f.dirtyFrom = math.MaxInt
 }
 
-// durablePage returns what a sync makes of mapped page i: the synced page where nothing changed.
+// durablePage returns what a sync makes of page i, which may go on changing in place: the synced page where nothing changed.
 func (f *file) durablePage(i int) *page {
 	p, old := f.live.pages[i], f.synced.page(i)
 	if same(p, old) {

@@ -142,18 +142,25 @@ func (h *handle) Zero(off, n int64) error {
 }
 
 // Sync works on a handle for reading too, as fdatasync does.
-func (h *handle) Sync() error {
+func (h *handle) Sync() error { return h.sync(Op{Kind: KindSync, Name: h.name}, h.file.sync) }
+
+// SyncPart implements vfs.PartSyncer. A hook sees it as a KindSync with Off and N.
+func (h *handle) SyncPart(off, n int64) error {
+	return h.sync(Op{Kind: KindSync, Name: h.name, Off: off, N: n}, func() { h.file.syncPart(off, n) })
+}
+
+func (h *handle) sync(op Op, apply func()) error {
 	if h.closed.Load() {
 		return pathError("sync", h.name, fs.ErrClosed)
 	}
-	act, err := h.fs.begin(Op{Kind: KindSync, Name: h.name})
+	act, err := h.fs.begin(op)
 	h.fs.mu.RLock()
 	defer h.fs.mu.RUnlock()
 	if err != nil {
 		h.file.syncFailed()
 		return err
 	}
-	h.file.sync()
+	apply()
 	return act.end(nil)
 }
 

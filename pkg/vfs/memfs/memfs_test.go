@@ -90,6 +90,20 @@ func TestOnlyWhatWasSyncedSurvivesAPowerLoss(t *testing.T) {
 	}
 }
 
+func TestASyncOfAPartSavesOnlyItsPages(t *testing.T) {
+	f := memfs.New()
+	file := open(t, f, "/f", create)
+	write(t, file, 0, strings.Repeat("a", 3*4096))
+	testkit.Must(t, errors.Join(file.Sync(), f.SyncDir("/")))
+	write(t, file, 0, strings.Repeat("b", 3*4096))
+	testkit.Must(t, file.(vfs.PartSyncer).SyncPart(5000, 10))
+	write(t, file, 4096, "c")
+	want := strings.Repeat("a", 4096) + strings.Repeat("b", 4096) + strings.Repeat("a", 4096)
+	if got := read(t, f.CrashClone(memfs.OnlySynced), "/f"); got != want {
+		t.Errorf("the pages begin with %c, %c and %c", got[0], got[4096], got[8192])
+	}
+}
+
 func TestDirectoriesNeedASyncOfTheirParent(t *testing.T) {
 	f := memfs.New()
 	testkit.Must(t, f.MkdirAll("/x/y", 0o755))
