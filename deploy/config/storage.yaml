@@ -85,6 +85,10 @@ flushCommitLogThoroughInterval: 10s
 # How long a send waits for the disk with SYNC_FLUSH. After that time it is answered with
 # FLUSH_DISK_TIMEOUT.
 syncFlushTimeout: 5s
+# How much of its disk's work a node may leave unflushed, from 100ms to 1m. Beyond that, a master
+# delays or refuses sends, and a slave copies no faster than its disk writes. With 0, the page cache
+# absorbs bursts. With SYNC_FLUSH, the bound is always 300ms or less.
+maxUnflushedTime: 0s
 # How long messages are kept, such as 72h or 3d. Older files of the commit log expire and are
 # deleted, whether their messages were consumed or not. With 0, no file expires.
 fileReservedTime: "0"

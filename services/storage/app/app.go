@@ -202,8 +202,9 @@ func (a *app) openLog() error {
 		FileSize: int64(c.MappedFileSizeCommitLog), SyncFlush: c.FlushDiskType == syncFlush,
 		FlushInterval: c.FlushIntervalCommitLog, FlushLeastPages: int64(c.FlushCommitLogLeastPages),
 		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: a.bootID(), Synced: a.synced,
-		Unreadable: func(from, to int64) { a.damage.AddRange(check.ByDisk, from, to) },
-		Log:        a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
+		MaxUnflushedTime: c.MaxUnflushedTime,
+		Unreadable:       func(from, to int64) { a.damage.AddRange(check.ByDisk, from, to) },
+		Log:              a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
 	})
 	if err != nil {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)

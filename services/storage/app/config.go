@@ -47,6 +47,7 @@ type Config struct {
 	FlushCommitLogLeastPages       int           `yaml:"flushCommitLogLeastPages"`
 	FlushCommitLogThoroughInterval time.Duration `yaml:"flushCommitLogThoroughInterval"`
 	SyncFlushTimeout               time.Duration `yaml:"syncFlushTimeout"`
+	MaxUnflushedTime               time.Duration `yaml:"maxUnflushedTime"`
 
 	Retention
 	Archive Archive `yaml:"archive"`
@@ -347,6 +348,9 @@ func (c *Config) checkTimes() error {
 		if d.d < 0 || (d.d == 0 && !d.zero) {
 			return errdefs.Invalid(d.key, "%v is not above 0", d.d)
 		}
+	}
+	if d := c.MaxUnflushedTime; d != 0 && (d < 100*time.Millisecond || d > time.Minute) {
+		return errdefs.Invalid("maxUnflushedTime", "%v is neither 0 nor within 100ms and 1m", d)
 	}
 	if beat, keep := c.HASendHeartbeatInterval, c.HAHousekeepingInterval; keep <= beat {
 		if keep == defaultConfig().HAHousekeepingInterval { // the other one was set

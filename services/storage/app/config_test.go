@@ -55,6 +55,7 @@ func TestConfigNamesTheKey(t *testing.T) {
 		"mappedFileSizeCommitLog": func(c *Config) { c.MappedFileSizeCommitLog = 1 << 20 },
 		"haHousekeepingInterval":  func(c *Config) { c.HAHousekeepingInterval = c.HASendHeartbeatInterval },
 		"slaveTimeout":            func(c *Config) { c.SlaveTimeout = 0 },
+		"maxUnflushedTime":        func(c *Config) { c.MaxUnflushedTime = -1 },
 		"ha.peers":                func(c *Config) { c.HA.Peers = []string{"other:10911", "third:10911"} },
 		"ha.peers[1]":             func(c *Config) { c.HA.Peers = []string{c.Listen, c.Listen} },
 		"ha.required":             func(c *Config) { c.HA.Required = 2; c.HA.Peers = []string{c.Listen, "b:1"} },

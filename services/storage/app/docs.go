@@ -37,6 +37,9 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 		"little it is.",
 	"syncFlushTimeout": "How long a send waits for the disk with SYNC_FLUSH. After that time it is answered with " +
 		"FLUSH_DISK_TIMEOUT.",
+	"maxUnflushedTime": "How much of its disk's work a node may leave unflushed, from 100ms to 1m. Beyond that, a " +
+		"master delays or refuses sends, and a slave copies no faster than its disk writes. With 0, the page cache " +
+		"absorbs bursts. With SYNC_FLUSH, the bound is always 300ms or less.",
 	"fileReservedTime": "How long messages are kept, such as 72h or 3d. Older files of the commit log expire and " +
 		"are deleted, whether their messages were consumed or not. With 0, no file expires.",
 	"deleteWhen": "The hours of the day in which expired files are deleted, in local time, such as \"04;16\". If " +

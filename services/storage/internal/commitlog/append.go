@@ -69,6 +69,7 @@ func (l *Log) AppendGroup(batches []*Batch) (n int, err error) {
 		n += more
 	}
 	l.noteAppend(err)
+	l.noteStop()
 	m := l.marks.Load()
 	l.mu.Unlock()
 	if n > 0 {
@@ -271,6 +272,7 @@ func (l *Log) AppendRaw(offset int64, bodies [][]byte) (n int, err error) {
 	l.mu.Lock()
 	n, err = l.appendRaw(offset, bodies)
 	l.noteAppend(err)
+	l.noteStop()
 	m, end := l.marks.Load(), l.end
 	l.mu.Unlock()
 	if n > 0 {

@@ -20,6 +20,9 @@
 // An append waits for no sync: Run makes the next file ahead, and the checkpoint's write limit is only written. Just
 // the first file of a log, and one that Run has not made in time, is made and synced under the append lock.
 //
+// Without SyncFlush, a long flush is done in pieces of about 200 ms, so that Flushed moves steadily and a truncation gets
+// its turn. FlushLimit tells the writers how far they may be ahead of the disk.
+//
 // What a crash leaves is a beginning of the log that holds all that Flushed had passed, and, when only the process ended,
 // all that Written had. Open finds its end: see package recovery for what is rot and what is torn, package truncation for truncations
 // that a crash interrupted, package overwrite for repairs, package checkpoint for where to begin.

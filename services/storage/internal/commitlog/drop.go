@@ -35,8 +35,8 @@ func (l *Log) DropBefore(offset int64) (int64, error) {
 
 // unlink removes one file, unless the log was truncated since it had the marks m.
 func (l *Log) unlink(m *marks, offset int64) (*mappedfile.File, error) {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.lockFlush()
+	defer l.flushMu.Release()
 	if err := l.usable(); err != nil || m != l.marks.Load() {
 		return nil, err
 	}

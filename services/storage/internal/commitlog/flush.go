@@ -4,68 +4,141 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sort"
+	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 )
 
-// FlushNow makes everything written so far durable and returns the offset up to which that is true.
+// stopDistance is the least distance between two stops, bytes.
+const stopDistance = 256 << 10
+
+// stop is a place at which a piece of a flush may end. An append has ended there, so on a master it splits no record.
+type stop struct {
+	offset int64
+	stamp  int64 // store timestamp of the record before it, ms; 0: not known
+}
+
+// noteStop is called after each append. mu is held.
+func (l *Log) noteStop() {
+	if l.end-l.lastStop >= stopDistance && !l.o.SyncFlush {
+		l.stops, l.lastStop = append(l.stops, stop{l.end, l.lastStamp}), l.end
+	}
+}
+
+// FlushNow makes everything written so far durable and returns the offset up to which that is true. It ends early, with
+// an error, when ctx does.
 func (l *Log) FlushNow(ctx context.Context) (int64, error) {
 	if err := cmp.Or(ctx.Err(), l.usable()); err != nil {
 		return 0, err
 	}
-	err := l.flushAll()
+	err := l.flushAll(ctx)
 	return l.Flushed().Load(), err
 }
 
-func (l *Log) flushAll() error {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
-	return l.flush()
+// flushAll flushes up to the present end of the log. Others may take flushMu between the pieces.
+func (l *Log) flushAll(ctx context.Context) error {
+	l.mu.Lock()
+	want := l.end
+	l.mu.Unlock()
+	for {
+		if err := l.flushMu.Acquire(ctx); err != nil {
+			return err
+		}
+		done, err := l.flushPiece(want)
+		l.flushMu.Release()
+		if done || err != nil {
+			return err
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+	}
 }
 
-// flush syncs what was written and raises Flushed, file by file from the front, so that a later file is never durable
-// before an earlier one. flushMu is held. The first failure is the last: see fail.
+// lockFlush takes flushMu. Unlike a mutex it serves its waiters in order, so none waits for more than one piece.
+func (l *Log) lockFlush() {
+	_ = l.flushMu.Acquire(context.Background()) // It fails only when its context ends.
+}
+
+// flush is flushAll for a caller that holds flushMu.
 func (l *Log) flush() error {
-	dispatched := l.cp.Get(checkpoint.Logics) // was written before what follows is looked at
-	l.mu.Lock()
-	m, to, stamp := l.marks.Load(), l.end, l.lastStamp
-	l.mu.Unlock()
-	if err := l.Err(); err != nil {
-		return err
+	for want := l.End(); ; {
+		if done, err := l.flushPiece(want); done || err != nil {
+			return err
+		}
 	}
-	m.written.Advance(to)
-	stamp = cmp.Or(stamp, dispatched)
+}
+
+// flushPiece syncs the oldest bytes that are not durable, within one file, and raises Flushed. done says that Flushed
+// has reached want, or the end of the log. flushMu is held. The first failure is the last: see fail.
+func (l *Log) flushPiece(want int64) (done bool, err error) {
+	dispatched := l.cp.Get(checkpoint.Logics) // was written before what follows is looked at
+	m := l.marks.Load()
 	from := m.flushed.Load()
-	if from >= to {
-		return nil
+	to, end := l.nextStop(from, dispatched)
+	if err := l.Err(); err != nil {
+		return false, err
+	}
+	m.written.Advance(end)
+	if from >= min(want, end) {
+		return true, nil
+	}
+	f := l.queue.Find(from)
+	if to.offset > f.End() {
+		to = stop{offset: f.End()}
 	}
 	began := time.Now()
-	files := l.queue.Files()
-	first := sort.Search(len(files), func(i int) bool { return files[i].End() > from })
-	for _, f := range files[first:] {
-		if f.Start() >= to {
-			break
-		}
-		if err := f.Sync(); err != nil {
-			return l.fail(err)
-		}
-		if l.Err() != nil {
-			return l.Err()
-		}
-		if l.o.Synced != nil {
-			l.o.Synced(min(f.End(), to))
-		}
-		m.flushed.Advance(min(f.End(), to))
+	if err := syncUpTo(f, from, to.offset, end); err != nil {
+		return false, l.fail(err)
 	}
-	l.metrics.flushed(time.Since(began))
+	if err := l.Err(); err != nil {
+		return false, err
+	}
+	now := time.Now()
+	if end-from >= minPiece { // The time of a smaller flush says how far away the disk is, and not how much it carries.
+		l.speed.flushed(to.offset-from, now.Sub(began))
+	}
+	l.bound.flushed(to.offset-from, now)
+	if l.o.Synced != nil {
+		l.o.Synced(to.offset)
+	}
+	m.flushed.Advance(to.offset)
+	l.metrics.flushed(now.Sub(began))
 	if l.o.SyncFlush {
 		l.raiseReadable(m)
 	}
-	l.cp.SetFlushed(to, stamp)
-	return nil
+	l.cp.SetFlushed(to.offset, to.stamp)
+	return to.offset >= min(want, end), nil
+}
+
+// nextStop returns where the piece that begins at from should end, and the end of the log. dispatched stands in for the
+// time of the last record where that is not known.
+func (l *Log) nextStop(from, dispatched int64) (to stop, end int64) {
+	least := from + l.speed.piece()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stops = slices.Delete(l.stops, 0, l.firstStopFrom(from+1))
+	if i := l.firstStopFrom(least); i < len(l.stops) && l.end-l.stops[i].offset >= stopDistance {
+		return l.stops[i], l.end
+	}
+	return stop{l.end, cmp.Or(l.lastStamp, dispatched)}, l.end
+}
+
+// firstStopFrom returns the index of the first stop at or after offset. mu is held.
+func (l *Log) firstStopFrom(offset int64) int {
+	i, _ := slices.BinarySearchFunc(l.stops, offset, func(s stop, at int64) int { return cmp.Compare(s.offset, at) })
+	return i
+}
+
+// syncUpTo makes [from, to) of a log that ends at end durable. The range lies within f.
+func syncUpTo(f *mappedfile.File, from, to, end int64) error {
+	if to < min(end, f.End()) {
+		return f.SyncPart(from-f.Start(), to-from)
+	}
+	return f.Sync()
 }
 
 // runFlush is RocketMQ's GroupCommitService with SyncFlush, else its FlushRealTimeService.
@@ -74,24 +147,25 @@ func (l *Log) runFlush(ctx context.Context) {
 		l.runGroupCommit(ctx)
 		return
 	}
-	tick := time.NewTicker(l.o.FlushInterval)
-	defer tick.Stop()
 	thorough := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
+	for look := thorough.Add(l.o.FlushInterval); ; {
+		m := l.marks.Load()
+		err := m.written.WaitUntil(ctx, l.bound.urgentFrom(m.flushed.Load()), look)
+		switch now := time.Now(); {
+		case ctx.Err() != nil:
 			return
-		case now := <-tick.C:
-			all := now.Sub(thorough) >= l.o.FlushThoroughInterval
-			if all {
+		case errors.Is(err, watermark.ErrTruncated):
+			continue
+		case errors.Is(err, context.DeadlineExceeded):
+			look = now.Add(l.o.FlushInterval)
+			if now.Sub(thorough) >= l.o.FlushThoroughInterval {
 				thorough = now
-			}
-			if !all && !l.worthFlushing() {
+			} else if !l.worthFlushing() {
 				continue
 			}
-			if _, err := l.FlushNow(ctx); err != nil {
-				return
-			}
+		}
+		if _, err := l.FlushNow(ctx); err != nil {
+			return
 		}
 	}
 }

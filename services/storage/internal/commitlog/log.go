@@ -45,7 +45,10 @@ type Log struct {
 	fetches fetches
 	turns   *turns
 
-	flushMu sync.Mutex // one flush or truncation at a time
+	speed diskSpeed
+	bound flushBound
+
+	flushMu syncx.Lock // one piece of a flush, or one truncation, at a time
 	kept    *Kept      // by Rollback, for the truncation that follows; guarded by flushMu
 
 	mu   sync.Mutex       // the append lock
@@ -56,6 +59,8 @@ type Log struct {
 	asked               bool             // the successor of tail was asked for
 	pages               mappedfile.Pages // of tail
 	lastStamp           int64            // store timestamp of the last record, ms; 0: not known
+	stops               []stop           // in order; those that are flushed go with the next flush
+	lastStop            int64            // offset of the newest stop that was noted
 	pieces              [][]byte         // of the write under way, reused
 	abort               bool             // the abort file is there
 	unqueued            int64            // from this log offset on queues lack messages; -1: they hold all

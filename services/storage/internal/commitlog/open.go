@@ -2,11 +2,13 @@ package commitlog
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/identity"
@@ -53,10 +55,11 @@ func Open(fsys vfs.FS, root string, o Options) (l *Log, r *Recovery, err error) 
 	o = o.withDefaults()
 	l = &Log{
 		fsys: fsys, root: root, o: o, faulted: make(chan struct{}), kick: syncx.NewWakeup(),
-		made: -1, unqueued: -1, fetches: newFetches(), turns: newTurns(halfOfProcessors()),
+		flushMu: syncx.NewLock(), made: -1, unqueued: -1, fetches: newFetches(), turns: newTurns(halfOfProcessors()),
 	}
 	l.writer = &overwrite.Writer{FS: fsys, Root: root, Grace: o.Grace, Log: o.Log}
 	l.ahead.Store(o.Ahead)
+	l.bound.span, l.bound.at = o.MaxUnflushedTime, time.Now()
 	if err := durable.MkdirAll(fsys, root); err != nil {
 		return nil, nil, fmt.Errorf("open log: %w", err)
 	}
@@ -205,7 +208,7 @@ func (l *Log) finish(clean bool) error {
 	if err := l.Err(); err != nil {
 		return nil //nolint:nilerr // Run has returned it
 	}
-	if err := l.flushAll(); err != nil {
+	if err := l.flushAll(context.Background()); err != nil {
 		return err
 	}
 	if l.unqueued >= 0 {

@@ -35,6 +35,9 @@ type Options struct {
 	FlushInterval         time.Duration // between looks at what is not flushed
 	FlushLeastPages       int64         // pages of 4 KiB that are worth a flush
 	FlushThoroughInterval time.Duration // after which any byte is
+	// MaxUnflushedTime is how much of the disk's work FlushLimit lets be outstanding; 0: any. With SyncFlush it is
+	// at most 300 ms, and never 0.
+	MaxUnflushedTime time.Duration
 	// Ahead is the first value of SetAhead.
 	Ahead bool
 	// Grace bounds the wait for readers' leases at a truncation (10 s).
@@ -55,6 +58,9 @@ func (o Options) withDefaults() Options {
 	o.FlushInterval = cmp.Or(o.FlushInterval, 500*time.Millisecond)
 	o.FlushLeastPages = cmp.Or(o.FlushLeastPages, 4)
 	o.FlushThoroughInterval = cmp.Or(o.FlushThoroughInterval, 10*time.Second)
+	if o.SyncFlush {
+		o.MaxUnflushedTime = min(cmp.Or(o.MaxUnflushedTime, syncFlushUnflushedTime), syncFlushUnflushedTime)
+	}
 	o.Grace = cmp.Or(o.Grace, 10*time.Second)
 	if o.Now == nil {
 		o.Now = time.Now

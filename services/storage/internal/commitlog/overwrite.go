@@ -6,8 +6,8 @@ import "github.com/tandemlog/tandem/services/storage/internal/commitlog/overwrit
 // ranges together may take keep bytes. After a crash the log has the old bytes or, after the next start, the new ones; no reader sees a
 // mixture. Errors that change nothing: ErrOutOfRange, overwrite.ErrFull, vfs.ErrNoSpace, mappedfile.ErrBusy (readers kept their views). Of others see Err.
 func (l *Log) Overwrite(offset int64, data []byte, keep int64) (overwrite.Result, error) {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.lockFlush()
+	defer l.flushMu.Release()
 	err := l.usable()
 	if err == nil {
 		err = l.flush()

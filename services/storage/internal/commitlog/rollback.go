@@ -22,8 +22,8 @@ func ListRollbacks(fsys vfs.FS, root string) ([]Kept, error) {
 // ranges together may take keep bytes: else truncation.ErrFull, and nothing is changed. What was kept before stays as it
 // is, even if it has the same range and epoch.
 func (l *Log) Rollback(to, epoch, keep int64) (Kept, error) {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.lockFlush()
+	defer l.flushMu.Release()
 	l.kept = nil
 	if err := l.usable(); err != nil {
 		return Kept{}, err

@@ -51,10 +51,12 @@ func (l *Log) runCheckpoint(ctx context.Context) {
 // saveCheckpoint makes the checkpoint durable. A full disk is an error to try again after, any other is the log's fault.
 func (l *Log) saveCheckpoint() error {
 	// A truncation lowers the checkpoint under flushMu; a value read before must not be written after.
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.lockFlush()
+	defer l.flushMu.Release()
 	l.cp.Set(checkpoint.Confirm, l.Readable().Load())
+	began := time.Now()
 	err := l.cp.Write()
+	l.speed.syncedLittle(time.Since(began))
 	if err != nil && !vfs.IsScarce(err) {
 		return l.fail(err)
 	}

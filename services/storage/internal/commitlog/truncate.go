@@ -19,8 +19,8 @@ const retryTruncating = 10 * time.Millisecond
 // before leaves the old log or the truncated one. Errors before anything is truncated: ErrOutOfRange, ErrNotKept, vfs.ErrNoSpace, and
 // mappedfile.ErrBusy when a reader kept its view for too long. Any other ends the log, see Err.
 func (l *Log) Truncate(to int64) error {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.lockFlush()
+	defer l.flushMu.Release()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
@@ -39,8 +39,8 @@ func (l *Log) Truncate(to int64) error {
 
 // Reset empties the log; the next append begins at start, a multiple of the file size. Otherwise as Truncate.
 func (l *Log) Reset(start int64) error {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.lockFlush()
+	defer l.flushMu.Release()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
@@ -104,6 +104,7 @@ func (l *Log) truncate(c truncation.Op) error {
 	l.writeLimit = c.NewEnd + writeLimitStep
 	l.own.Store(min(l.own.Load(), c.NewEnd))
 	l.end, l.tail, l.lastStamp, l.made = c.NewEnd, nil, 0, -1
+	l.stops, l.lastStop = l.stops[:l.firstStopFrom(c.NewEnd)], c.NewEnd
 	return nil
 }
 

@@ -24,6 +24,7 @@
 // Slave receives: whatever part of a body has arrived is appended at once (frames split records anywhere, so a part of a frame
 // is as good as a frame). So nothing but an incomplete header ever waits in the 1 MiB buffer, and a link that dies in the
 // middle of a frame leaves exactly the bytes that came. It waits in the kernel, not in the runtime's poller (link.Take).
+// It reads nothing while its log has reached the Sink's FlushLimit.
 //
 // RocketMQ's names: AcceptSocketService is Master.accept; HAConnection is session, its ReadSocketService session.read and its
 // WriteSocketService session.write; GroupTransferService is AckTracker with the marks of Acked; HAClient is Slave;

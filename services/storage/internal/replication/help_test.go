@@ -24,7 +24,8 @@ var errGap = errors.New("gap")
 // memLog is a log in memory: Source and Sink.
 type memLog struct {
 	fileSize int64
-	sync     bool // Report is flushed
+	sync     bool  // Report is flushed
+	room     int64 // how many bytes may be unflushed; 0: any
 	written  *watermark.Mark
 	flushed  *watermark.Mark
 	leases   atomic.Int64
@@ -80,6 +81,15 @@ func (l *memLog) FirstOffset() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.first
+}
+
+func (l *memLog) Flushed() *watermark.Mark { return l.flushed }
+
+func (l *memLog) FlushLimit() int64 {
+	if l.room == 0 {
+		return watermark.Max
+	}
+	return l.flushed.Load() + l.room
 }
 
 func (l *memLog) Report() *watermark.Mark {

@@ -302,6 +302,8 @@ type ringLog struct {
 }
 
 func (l *ringLog) Written() *watermark.Mark { return l.mark }
+func (l *ringLog) Flushed() *watermark.Mark { return l.mark }
+func (l *ringLog) FlushLimit() int64        { return watermark.Max }
 func (l *ringLog) Report() *watermark.Mark  { return l.mark }
 func (l *ringLog) End() int64               { return l.mark.Load() }
 func (l *ringLog) FirstOffset() int64       { return 0 }

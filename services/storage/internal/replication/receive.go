@@ -46,14 +46,16 @@ type upstream struct {
 	// paused is true if the last frame was empty.
 	paused bool
 
-	once sync.Once
+	// ended interrupts the wait for the disk when the connection ends.
+	ended link.Nudge
+	once  sync.Once
 	// err is the reason why the connection ended. It may be read once receive and confirm have returned.
 	err error
 }
 
 func newUpstream(s *Slave, conn net.Conn, mark *watermark.Mark, end int64, a StreamArgs) *upstream {
 	u := &upstream{
-		s: s, conn: conn, pos: end, limit: s.o.MaxFrame, heldBack: a.HeldBack,
+		s: s, conn: conn, pos: end, limit: s.o.MaxFrame, heldBack: a.HeldBack, ended: link.NewNudge(),
 		in:     link.NewReader(conn, s.o.Housekeeping),
 		buf:    make([]byte, s.o.ReadBuffer),
 		bodies: make([][]byte, 0, 64),
@@ -74,6 +76,7 @@ func (u *upstream) end(reason error) {
 		u.err = reason
 		_ = u.conn.Close() // The connection is given up even if Close fails.
 		u.out.Stop()
+		u.ended.Send()
 	})
 }
 
@@ -81,6 +84,9 @@ func (u *upstream) end(reason error) {
 // write, even if the last frame is incomplete, and then reports the new end of the log.
 func (u *upstream) receive() error {
 	for {
+		if err := u.awaitDisk(); err != nil {
+			return err
+		}
 		n, err := u.read()
 		if err != nil {
 			return err // All bytes that were received are in the log, even those of an incomplete frame.
@@ -90,6 +96,20 @@ func (u *upstream) receive() error {
 			return err
 		}
 	}
+}
+
+// awaitDisk waits while the log is as far ahead of its disk as it may be. Nothing is read meanwhile, so TCP holds the
+// master back, while the reports go on.
+func (u *upstream) awaitDisk() error {
+	for sink := u.s.sink; u.pos >= sink.FlushLimit(); {
+		mark := sink.Flushed()
+		if flushed := mark.Load(); u.pos >= sink.FlushLimit() { // A flush may have ended since the first look.
+			if err := mark.Wait(u.ended, flushed+1); err != nil {
+				return link.ErrLogClosed.Wrap(err)
+			}
+		}
+	}
+	return nil
 }
 
 // read waits for more bytes and reads them into buf. If the last frame was empty, the master may be holding data back

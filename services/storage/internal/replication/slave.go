@@ -27,6 +27,9 @@ type Sink interface {
 	End() int64
 	// Report returns the mark of what the slave may confirm: Written, or Flushed where it flushes synchronously.
 	Report() *watermark.Mark
+	// FlushLimit returns the offset up to which the log may grow for now. It changes only when Flushed moves.
+	FlushLimit() int64
+	Flushed() *watermark.Mark
 }
 
 // SlaveOptions configure a Slave. Zero values mean the defaults.

@@ -174,6 +174,33 @@ func TestSlaveReports(t *testing.T) {
 	})
 }
 
+// TestSlaveReadsNoFasterThanItsDiskAllows and keeps its link by its reports, although it reads nothing for a while.
+func TestSlaveReadsNoFasterThanItsDiskAllows(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		sink := newLog(1000, 1000)
+		sink.room = 100
+		d, s := dialSlave(t, sink, replication.SlaveOptions{}, replication.StreamArgs{})
+		s.Report()
+		go func() {
+			for offset := int64(0); offset < 400; offset += 100 { // The last frame is never read.
+				_, _ = s.Conn().Write(testkit.Frame{Offset: offset, Body: make([]byte, 100)}.Bytes())
+			}
+		}()
+		for want := int64(100); want <= 300; want += 100 {
+			for range 4 { // One report follows the append, and three are heartbeats.
+				if got := s.Report(); got != want || sink.End() != want {
+					t.Fatalf("reported %d with a log of %d, want %d", got, sink.End(), want)
+				}
+			}
+			sink.flushed.Advance(min(want, 200))
+		}
+		d.cancel()
+		if err := <-d.done; !errors.Is(err, context.Canceled) {
+			t.Errorf("ended with %v", err)
+		}
+	})
+}
+
 // TestSlaveWithSyncFlush reports what is flushed, when it is flushed, the first time too.
 func TestSlaveWithSyncFlush(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
