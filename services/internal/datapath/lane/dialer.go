@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-// After a lane could not be opened, the next try waits from minPause to maxPause.
+// After a lane could not be opened, or the storage did not seem near, the next try waits from minPause to maxPause.
 const minPause, maxPause = time.Second, 5 * time.Minute
 
 var errNoGreeting = errors.New("the peer has not answered with the greeting of a lane")

@@ -160,7 +160,7 @@ func (s *storage) takeReadLane() *readLane {
 	now := time.Now()
 	if now.Sub(r.lastMiss) < busyWithin && !r.opening && r.count < maxReadLanes && !now.Before(r.retryAt) {
 		r.opening = true
-		go s.runReadLane()
+		go s.runReadLane(r.count == 0)
 	}
 	r.lastMiss = now
 	return nil
@@ -175,9 +175,14 @@ func (r *readLanes) putBack(lane *readLane) {
 }
 
 // runReadLane opens a lane, and keeps it until its stream ends, which closing the gRPC connection does too.
-func (s *storage) runReadLane() {
+// Only the first lane needs a quick round trip, because further ones are wanted just when the proxy is busy.
+func (s *storage) runReadLane(isFirst bool) {
 	ctx, cancel := context.WithCancel(tracing.Untraced(context.Background()))
 	defer cancel()
+	if isFirst && !s.isNear(ctx) {
+		s.reads.finishOpening(nil, errNotNear)
+		return
+	}
 	stream, opened, err := s.openReadLane(ctx, cancel)
 	lane := &readLane{conn: opened, end: cancel}
 	if s.reads.finishOpening(lane, err); err != nil {

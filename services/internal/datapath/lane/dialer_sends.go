@@ -75,8 +75,13 @@ func (s *storage) newSendStream(
 	return stream, nil
 }
 
-// moveToLane opens the lane, and lets all later groups take it.
+// moveToLane opens the lane as soon as the storage proves to be near, and lets all later groups take it.
 func (s *sendStream) moveToLane(ticket []byte) {
+	for pause := newPause(); !s.storage.isNear(s.life); {
+		if !pause.Wait(s.life) {
+			return
+		}
+	}
 	lane, err := s.storage.open(s.life, ticket)
 	for tries, pause := 1, newPause(); err != nil; tries++ { // A failed try may have used the ticket up.
 		if tries == failuresToReport || errors.Is(err, errors.ErrUnsupported) || !pause.Wait(s.life) {

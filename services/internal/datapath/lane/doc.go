@@ -9,6 +9,9 @@
 // that is idle, and otherwise goes by gRPC. So a proxy simply stays on gRPC with an older storage, or behind a relay
 // that passes only HTTP/2. Reads in a recorded trace always go by gRPC, which makes their spans.
 //
+// A far storage gets no lane, so that the messages of each direction share one congestion window. The distance is
+// measured before a lane opens. An open lane stays, however slow its path becomes.
+//
 // The proxy's side is Dialer, and the storage's side is Server.
 //
 // What this package does not do: it neither stores nor reads messages, and it does not look for the master. Lanes are
