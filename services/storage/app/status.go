@@ -99,6 +99,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		}
 	}
 	a.progress(out, &st)
+	out.Bottleneck = storagev1.Bottleneck(a.store.Bottleneck())
 	kept, err := commitlog.ListRollbacks(a.fs, a.cfg.StorePathRootDir)
 	if err != nil {
 		a.statusWarning.Do(func() { a.env.Logger.Warn("kept ranges cannot be listed", slog.Any("error", err)) })

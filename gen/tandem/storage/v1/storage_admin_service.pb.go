@@ -150,6 +150,59 @@ func (LinkState) EnumDescriptor() ([]byte, []int) {
 	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{1}
 }
 
+// Bottleneck is what is furthest behind a master's log.
+type Bottleneck int32
+
+const (
+	// Nothing is far behind, or the node is of version 0.8.0 or older.
+	Bottleneck_BOTTLENECK_UNSPECIFIED Bottleneck = 0
+	// The slaves are behind: the link to them is full, or they are slow.
+	Bottleneck_BOTTLENECK_SLAVES Bottleneck = 1
+	// The master's disk is behind.
+	Bottleneck_BOTTLENECK_DISK Bottleneck = 2
+)
+
+// Enum value maps for Bottleneck.
+var (
+	Bottleneck_name = map[int32]string{
+		0: "BOTTLENECK_UNSPECIFIED",
+		1: "BOTTLENECK_SLAVES",
+		2: "BOTTLENECK_DISK",
+	}
+	Bottleneck_value = map[string]int32{
+		"BOTTLENECK_UNSPECIFIED": 0,
+		"BOTTLENECK_SLAVES":      1,
+		"BOTTLENECK_DISK":        2,
+	}
+)
+
+func (x Bottleneck) Enum() *Bottleneck {
+	p := new(Bottleneck)
+	*p = x
+	return p
+}
+
+func (x Bottleneck) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Bottleneck) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_storage_v1_storage_admin_service_proto_enumTypes[2].Descriptor()
+}
+
+func (Bottleneck) Type() protoreflect.EnumType {
+	return &file_tandem_storage_v1_storage_admin_service_proto_enumTypes[2]
+}
+
+func (x Bottleneck) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Bottleneck.Descriptor instead.
+func (Bottleneck) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{2}
+}
+
 type StatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The response is to have the node's clock.
@@ -899,8 +952,10 @@ type StatusResponse struct {
 	ExpiringCertificates []*v11.ExpiringCertificate `protobuf:"bytes,55,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
 	// The processes that have lately called this node under the id of another running node.
 	DuplicateNodes []*DuplicateNode `protobuf:"bytes,80,rep,name=duplicate_nodes,json=duplicateNodes,proto3" json:"duplicate_nodes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// On a writable master: what its puts wait for most at this moment. A busy master has one without being overloaded.
+	Bottleneck    Bottleneck `protobuf:"varint,110,opt,name=bottleneck,proto3,enum=tandem.storage.v1.Bottleneck" json:"bottleneck,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1295,6 +1350,13 @@ func (x *StatusResponse) GetDuplicateNodes() []*DuplicateNode {
 		return x.DuplicateNodes
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetBottleneck() Bottleneck {
+	if x != nil {
+		return x.Bottleneck
+	}
+	return Bottleneck_BOTTLENECK_UNSPECIFIED
 }
 
 // DuplicateNode is a process that has the id of a node, while another process answers at that node's address. It usually
@@ -3279,7 +3341,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xf8\x14\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xb7\x15\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -3343,7 +3405,10 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\fpast_failure\x18G \x01(\v2!.tandem.storage.v1.ArchiveFailureR\vpastFailure\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
 	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x12I\n" +
-	"\x0fduplicate_nodes\x18P \x03(\v2 .tandem.storage.v1.DuplicateNodeR\x0eduplicateNodes\x1a@\n" +
+	"\x0fduplicate_nodes\x18P \x03(\v2 .tandem.storage.v1.DuplicateNodeR\x0eduplicateNodes\x12=\n" +
+	"\n" +
+	"bottleneck\x18n \x01(\x0e2\x1d.tandem.storage.v1.BottleneckR\n" +
+	"bottleneck\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"r\n" +
@@ -3499,7 +3564,12 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x12LINK_STATE_IN_SYNC\x10\x03\x12\x16\n" +
 	"\x12LINK_STATE_STALLED\x10\x04\x12\x16\n" +
 	"\x12LINK_STATE_REFUSED\x10\x05\x12\x1b\n" +
-	"\x17LINK_STATE_DISCONNECTED\x10\x062\xd7\n" +
+	"\x17LINK_STATE_DISCONNECTED\x10\x06*T\n" +
+	"\n" +
+	"Bottleneck\x12\x1a\n" +
+	"\x16BOTTLENECK_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11BOTTLENECK_SLAVES\x10\x01\x12\x13\n" +
+	"\x0fBOTTLENECK_DISK\x10\x022\xd7\n" +
 	"\n" +
 	"\x13StorageAdminService\x12Z\n" +
 	"\x06Status\x12 .tandem.storage.v1.StatusRequest\x1a!.tandem.storage.v1.StatusResponse\"\v\x92\xf5\x18\aaccount\x12k\n" +
@@ -3529,157 +3599,159 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 	return file_tandem_storage_v1_storage_admin_service_proto_rawDescData
 }
 
-var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(Role)(0),                          // 0: tandem.storage.v1.Role
 	(LinkState)(0),                     // 1: tandem.storage.v1.LinkState
-	(*StatusRequest)(nil),              // 2: tandem.storage.v1.StatusRequest
-	(*Watermarks)(nil),                 // 3: tandem.storage.v1.Watermarks
-	(*SlaveStatus)(nil),                // 4: tandem.storage.v1.SlaveStatus
-	(*UpstreamStatus)(nil),             // 5: tandem.storage.v1.UpstreamStatus
-	(*Rollback)(nil),                   // 6: tandem.storage.v1.Rollback
-	(*KnownDamage)(nil),                // 7: tandem.storage.v1.KnownDamage
-	(*DamagedPlace)(nil),               // 8: tandem.storage.v1.DamagedPlace
-	(*StatusResponse)(nil),             // 9: tandem.storage.v1.StatusResponse
-	(*DuplicateNode)(nil),              // 10: tandem.storage.v1.DuplicateNode
-	(*DiskForecast)(nil),               // 11: tandem.storage.v1.DiskForecast
-	(*ConfigSyncStatus)(nil),           // 12: tandem.storage.v1.ConfigSyncStatus
-	(*FailoverStatus)(nil),             // 13: tandem.storage.v1.FailoverStatus
-	(*WitnessStatus)(nil),              // 14: tandem.storage.v1.WitnessStatus
-	(*WitnessedPair)(nil),              // 15: tandem.storage.v1.WitnessedPair
-	(*TopicTableStatus)(nil),           // 16: tandem.storage.v1.TopicTableStatus
-	(*WatchStatusRequest)(nil),         // 17: tandem.storage.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),        // 18: tandem.storage.v1.WatchStatusResponse
-	(*RangeRequest)(nil),               // 19: tandem.storage.v1.RangeRequest
-	(*RangeResponse)(nil),              // 20: tandem.storage.v1.RangeResponse
-	(*ChecksumRequest)(nil),            // 21: tandem.storage.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),           // 22: tandem.storage.v1.ChecksumResponse
-	(*FlushNowRequest)(nil),            // 23: tandem.storage.v1.FlushNowRequest
-	(*FlushNowResponse)(nil),           // 24: tandem.storage.v1.FlushNowResponse
-	(*PromoteRequest)(nil),             // 25: tandem.storage.v1.PromoteRequest
-	(*PromoteResponse)(nil),            // 26: tandem.storage.v1.PromoteResponse
-	(*DemoteRequest)(nil),              // 27: tandem.storage.v1.DemoteRequest
-	(*DemoteResponse)(nil),             // 28: tandem.storage.v1.DemoteResponse
-	(*GiveUpArchivedPastRequest)(nil),  // 29: tandem.storage.v1.GiveUpArchivedPastRequest
-	(*GiveUpArchivedPastResponse)(nil), // 30: tandem.storage.v1.GiveUpArchivedPastResponse
-	(*ListRollbacksRequest)(nil),       // 31: tandem.storage.v1.ListRollbacksRequest
-	(*ListRollbacksResponse)(nil),      // 32: tandem.storage.v1.ListRollbacksResponse
-	(*ReadRollbackRequest)(nil),        // 33: tandem.storage.v1.ReadRollbackRequest
-	(*ReadRollbackResponse)(nil),       // 34: tandem.storage.v1.ReadRollbackResponse
-	(*RollbackGap)(nil),                // 35: tandem.storage.v1.RollbackGap
-	(*IndexStatus)(nil),                // 36: tandem.storage.v1.IndexStatus
-	(*DedupStatus)(nil),                // 37: tandem.storage.v1.DedupStatus
-	(*Succession)(nil),                 // 38: tandem.storage.v1.Succession
-	nil,                                // 39: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),        // 40: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 41: google.protobuf.Timestamp
-	(*Epoch)(nil),                      // 42: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),            // 43: tandem.storage.v1.RequiredInForce
-	(*RetentionStatus)(nil),            // 44: tandem.storage.v1.RetentionStatus
-	(*StartedAnew)(nil),                // 45: tandem.storage.v1.StartedAnew
-	(*DeliveryStatus)(nil),             // 46: tandem.storage.v1.DeliveryStatus
-	(*TablesNote)(nil),                 // 47: tandem.storage.v1.TablesNote
-	(*SiteStatus)(nil),                 // 48: tandem.storage.v1.SiteStatus
-	(*ArchiveStatus)(nil),              // 49: tandem.storage.v1.ArchiveStatus
-	(*ArchivedPast)(nil),               // 50: tandem.storage.v1.ArchivedPast
-	(*ArchiveFailure)(nil),             // 51: tandem.storage.v1.ArchiveFailure
-	(*v1.GuardStatus)(nil),             // 52: tandem.authz.v1.GuardStatus
-	(*v11.ExpiringCertificate)(nil),    // 53: tandem.cluster.v1.ExpiringCertificate
-	(*StoredMessage)(nil),              // 54: tandem.storage.v1.StoredMessage
-	(*ChangeSiteRequest)(nil),          // 55: tandem.storage.v1.ChangeSiteRequest
-	(*ScrubRequest)(nil),               // 56: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),              // 57: tandem.storage.v1.RepairRequest
-	(*ChangeSiteResponse)(nil),         // 58: tandem.storage.v1.ChangeSiteResponse
-	(*ScrubResponse)(nil),              // 59: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),             // 60: tandem.storage.v1.RepairResponse
+	(Bottleneck)(0),                    // 2: tandem.storage.v1.Bottleneck
+	(*StatusRequest)(nil),              // 3: tandem.storage.v1.StatusRequest
+	(*Watermarks)(nil),                 // 4: tandem.storage.v1.Watermarks
+	(*SlaveStatus)(nil),                // 5: tandem.storage.v1.SlaveStatus
+	(*UpstreamStatus)(nil),             // 6: tandem.storage.v1.UpstreamStatus
+	(*Rollback)(nil),                   // 7: tandem.storage.v1.Rollback
+	(*KnownDamage)(nil),                // 8: tandem.storage.v1.KnownDamage
+	(*DamagedPlace)(nil),               // 9: tandem.storage.v1.DamagedPlace
+	(*StatusResponse)(nil),             // 10: tandem.storage.v1.StatusResponse
+	(*DuplicateNode)(nil),              // 11: tandem.storage.v1.DuplicateNode
+	(*DiskForecast)(nil),               // 12: tandem.storage.v1.DiskForecast
+	(*ConfigSyncStatus)(nil),           // 13: tandem.storage.v1.ConfigSyncStatus
+	(*FailoverStatus)(nil),             // 14: tandem.storage.v1.FailoverStatus
+	(*WitnessStatus)(nil),              // 15: tandem.storage.v1.WitnessStatus
+	(*WitnessedPair)(nil),              // 16: tandem.storage.v1.WitnessedPair
+	(*TopicTableStatus)(nil),           // 17: tandem.storage.v1.TopicTableStatus
+	(*WatchStatusRequest)(nil),         // 18: tandem.storage.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),        // 19: tandem.storage.v1.WatchStatusResponse
+	(*RangeRequest)(nil),               // 20: tandem.storage.v1.RangeRequest
+	(*RangeResponse)(nil),              // 21: tandem.storage.v1.RangeResponse
+	(*ChecksumRequest)(nil),            // 22: tandem.storage.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),           // 23: tandem.storage.v1.ChecksumResponse
+	(*FlushNowRequest)(nil),            // 24: tandem.storage.v1.FlushNowRequest
+	(*FlushNowResponse)(nil),           // 25: tandem.storage.v1.FlushNowResponse
+	(*PromoteRequest)(nil),             // 26: tandem.storage.v1.PromoteRequest
+	(*PromoteResponse)(nil),            // 27: tandem.storage.v1.PromoteResponse
+	(*DemoteRequest)(nil),              // 28: tandem.storage.v1.DemoteRequest
+	(*DemoteResponse)(nil),             // 29: tandem.storage.v1.DemoteResponse
+	(*GiveUpArchivedPastRequest)(nil),  // 30: tandem.storage.v1.GiveUpArchivedPastRequest
+	(*GiveUpArchivedPastResponse)(nil), // 31: tandem.storage.v1.GiveUpArchivedPastResponse
+	(*ListRollbacksRequest)(nil),       // 32: tandem.storage.v1.ListRollbacksRequest
+	(*ListRollbacksResponse)(nil),      // 33: tandem.storage.v1.ListRollbacksResponse
+	(*ReadRollbackRequest)(nil),        // 34: tandem.storage.v1.ReadRollbackRequest
+	(*ReadRollbackResponse)(nil),       // 35: tandem.storage.v1.ReadRollbackResponse
+	(*RollbackGap)(nil),                // 36: tandem.storage.v1.RollbackGap
+	(*IndexStatus)(nil),                // 37: tandem.storage.v1.IndexStatus
+	(*DedupStatus)(nil),                // 38: tandem.storage.v1.DedupStatus
+	(*Succession)(nil),                 // 39: tandem.storage.v1.Succession
+	nil,                                // 40: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),        // 41: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 42: google.protobuf.Timestamp
+	(*Epoch)(nil),                      // 43: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),            // 44: tandem.storage.v1.RequiredInForce
+	(*RetentionStatus)(nil),            // 45: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),                // 46: tandem.storage.v1.StartedAnew
+	(*DeliveryStatus)(nil),             // 47: tandem.storage.v1.DeliveryStatus
+	(*TablesNote)(nil),                 // 48: tandem.storage.v1.TablesNote
+	(*SiteStatus)(nil),                 // 49: tandem.storage.v1.SiteStatus
+	(*ArchiveStatus)(nil),              // 50: tandem.storage.v1.ArchiveStatus
+	(*ArchivedPast)(nil),               // 51: tandem.storage.v1.ArchivedPast
+	(*ArchiveFailure)(nil),             // 52: tandem.storage.v1.ArchiveFailure
+	(*v1.GuardStatus)(nil),             // 53: tandem.authz.v1.GuardStatus
+	(*v11.ExpiringCertificate)(nil),    // 54: tandem.cluster.v1.ExpiringCertificate
+	(*StoredMessage)(nil),              // 55: tandem.storage.v1.StoredMessage
+	(*ChangeSiteRequest)(nil),          // 56: tandem.storage.v1.ChangeSiteRequest
+	(*ScrubRequest)(nil),               // 57: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),              // 58: tandem.storage.v1.RepairRequest
+	(*ChangeSiteResponse)(nil),         // 59: tandem.storage.v1.ChangeSiteResponse
+	(*ScrubResponse)(nil),              // 60: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),             // 61: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
-	40, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
-	41, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
-	41, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
+	41, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
+	42, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
+	42, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: tandem.storage.v1.UpstreamStatus.state:type_name -> tandem.storage.v1.LinkState
-	41, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
-	41, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
-	8,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
+	42, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
+	42, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
+	9,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
 	0,  // 8: tandem.storage.v1.StatusResponse.role:type_name -> tandem.storage.v1.Role
-	3,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
-	42, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	4,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
-	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
-	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	41, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	41, // 15: tandem.storage.v1.StatusResponse.clock:type_name -> google.protobuf.Timestamp
-	7,  // 16: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
-	16, // 17: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	39, // 18: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	43, // 19: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	13, // 20: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	44, // 21: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
-	45, // 22: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
-	36, // 23: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	46, // 24: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
-	12, // 25: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
-	38, // 26: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
-	15, // 27: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
-	37, // 28: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
-	47, // 29: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
-	11, // 30: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
-	48, // 31: tandem.storage.v1.StatusResponse.site:type_name -> tandem.storage.v1.SiteStatus
-	49, // 32: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
-	50, // 33: tandem.storage.v1.StatusResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
-	51, // 34: tandem.storage.v1.StatusResponse.past_failure:type_name -> tandem.storage.v1.ArchiveFailure
-	52, // 35: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	53, // 36: tandem.storage.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	10, // 37: tandem.storage.v1.StatusResponse.duplicate_nodes:type_name -> tandem.storage.v1.DuplicateNode
-	40, // 38: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
-	41, // 39: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	40, // 40: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	40, // 41: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	14, // 42: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	53, // 43: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	41, // 44: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	41, // 45: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	40, // 46: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 47: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 48: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 49: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	54, // 50: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	35, // 51: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	40, // 52: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	40, // 53: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	2,  // 54: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	17, // 55: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	19, // 56: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	21, // 57: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	23, // 58: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	25, // 59: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	27, // 60: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	29, // 61: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:input_type -> tandem.storage.v1.GiveUpArchivedPastRequest
-	55, // 62: tandem.storage.v1.StorageAdminService.ChangeSite:input_type -> tandem.storage.v1.ChangeSiteRequest
-	31, // 63: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	33, // 64: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	56, // 65: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	57, // 66: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 67: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	18, // 68: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	20, // 69: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	22, // 70: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	24, // 71: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	26, // 72: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	28, // 73: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	30, // 74: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:output_type -> tandem.storage.v1.GiveUpArchivedPastResponse
-	58, // 75: tandem.storage.v1.StorageAdminService.ChangeSite:output_type -> tandem.storage.v1.ChangeSiteResponse
-	32, // 76: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	34, // 77: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	59, // 78: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	60, // 79: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	67, // [67:80] is the sub-list for method output_type
-	54, // [54:67] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	4,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
+	43, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	5,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
+	6,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
+	7,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	42, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	42, // 15: tandem.storage.v1.StatusResponse.clock:type_name -> google.protobuf.Timestamp
+	8,  // 16: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
+	17, // 17: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
+	40, // 18: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	44, // 19: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	14, // 20: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
+	45, // 21: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	46, // 22: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	37, // 23: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	47, // 24: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	13, // 25: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
+	39, // 26: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
+	16, // 27: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
+	38, // 28: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
+	48, // 29: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	12, // 30: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
+	49, // 31: tandem.storage.v1.StatusResponse.site:type_name -> tandem.storage.v1.SiteStatus
+	50, // 32: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
+	51, // 33: tandem.storage.v1.StatusResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
+	52, // 34: tandem.storage.v1.StatusResponse.past_failure:type_name -> tandem.storage.v1.ArchiveFailure
+	53, // 35: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	54, // 36: tandem.storage.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	11, // 37: tandem.storage.v1.StatusResponse.duplicate_nodes:type_name -> tandem.storage.v1.DuplicateNode
+	2,  // 38: tandem.storage.v1.StatusResponse.bottleneck:type_name -> tandem.storage.v1.Bottleneck
+	41, // 39: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
+	42, // 40: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	41, // 41: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	41, // 42: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	15, // 43: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	54, // 44: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	42, // 45: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	42, // 46: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 47: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	10, // 48: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 49: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	7,  // 50: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	55, // 51: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	36, // 52: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	41, // 53: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	41, // 54: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	3,  // 55: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	18, // 56: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	20, // 57: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	22, // 58: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	24, // 59: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	26, // 60: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	28, // 61: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	30, // 62: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:input_type -> tandem.storage.v1.GiveUpArchivedPastRequest
+	56, // 63: tandem.storage.v1.StorageAdminService.ChangeSite:input_type -> tandem.storage.v1.ChangeSiteRequest
+	32, // 64: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	34, // 65: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	57, // 66: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	58, // 67: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	10, // 68: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	19, // 69: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	21, // 70: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	23, // 71: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	25, // 72: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	27, // 73: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	29, // 74: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	31, // 75: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:output_type -> tandem.storage.v1.GiveUpArchivedPastResponse
+	59, // 76: tandem.storage.v1.StorageAdminService.ChangeSite:output_type -> tandem.storage.v1.ChangeSiteResponse
+	33, // 77: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	35, // 78: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	60, // 79: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	61, // 80: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	68, // [68:81] is the sub-list for method output_type
+	55, // [55:68] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -3702,7 +3774,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_storage_admin_service_proto_rawDesc), len(file_tandem_storage_v1_storage_admin_service_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -26,12 +26,17 @@ var ErrNotNext = errdefs.New(errdefs.Aborted, "SEND_NOT_NEXT", "the send before 
 var ErrEpochEnded = errdefs.New(errdefs.Unknown, "SEND_EPOCH_ENDED",
 	"the master lost its role before the message was confirmed").WithRemedy("send the message again")
 
+// ErrNoRoom is the outcome of a send that was not stored, because the master could not have confirmed it in time. The
+// sends behind it may be stored. By its class, the proxies of all releases do not repeat it, so none overtakes it.
+var ErrNoRoom = errdefs.New(errdefs.FailedPrecondition, "SERVER_OVERLOADED",
+	"the master gets more requests than it can confirm in time").WithRemedy("try again later, or send less")
+
 // Send is one try to store a message or a batch.
 type Send struct {
 	// Number grows with each send of a session, from 1 on.
 	Number uint64
 	// PredecessorNumber is the number of the send that must be in the log before this one, or 0. If that send is
-	// invalid, its own predecessor counts.
+	// invalid or gets ErrNoRoom, its own predecessor counts.
 	PredecessorNumber uint64
 	// Messages is not empty. All have the topic and the born host of the first.
 	Messages []Message

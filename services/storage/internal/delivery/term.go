@@ -100,6 +100,9 @@ func (s *Service) catchUp(ctx context.Context, t *term) error {
 // close appends d, which closes r, unless another record does: errClosed. It returns the end of what it has appended.
 // In place of the commit record of a duplicate it appends an op record that says so.
 func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outcome, d record.Draft) (int64, error) {
+	if err := t.writer.AwaitRoom(ctx, record.EncodedSize(&d, false)); err != nil {
+		return 0, err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if read := t.table.End(); read != t.pruned {

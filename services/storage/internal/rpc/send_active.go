@@ -91,6 +91,9 @@ func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
 		linkTrace(a.Context, a.count == 1, o.Results...)
 		tracing.End(a.span, o.Err)
 	}
+	if errors.Is(a.Err, store.ErrNoRoom) {
+		o.Err = sendgroup.ErrNoRoom
+	}
 	if a.Err == nil && a.Pending.OutlivedEpoch() { // Clients would take its status for a promise that it is stored.
 		o.Results, o.Err = nil, sendgroup.ErrEpochEnded
 	}

@@ -61,7 +61,7 @@ func (s *sendSession) park(send activeSend, before *parkedSend) (*parkedSend, er
 	own := &parkedSend{decided: make(chan struct{})}
 	go func() {
 		s.beginAfter(before, &send.Put)
-		own.inLog.Store(send.InLog() || send.Invalid()) // The store sees a send only after its predecessor.
+		own.inLog.Store(send.InLog() || send.RefusedForGood()) // The store sees a send only after its predecessor.
 		close(own.decided)
 		send.Messages = nil
 		s.parked.Release(size)

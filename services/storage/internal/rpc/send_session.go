@@ -92,10 +92,10 @@ func (s *sendSession) Append(group []*sendgroup.Send) {
 	go s.await(g)
 }
 
-// remember records the state of a send. An invalid send gets the state of the one before it, which its follower then
-// follows.
+// remember records the state of a send. A send that is refused for good gets the state of the one before it, which its
+// follower then follows.
 func (s *sendSession) remember(send *activeSend, state sendState) {
-	if send.Invalid() {
+	if send.RefusedForGood() {
 		state = s.state(send.after)
 		state.inLog = state.inLog || send.after == 0
 	}
@@ -108,7 +108,7 @@ func (s *sendSession) order(send *activeSend) {
 	switch before := s.state(send.after); {
 	case send.Err != nil, send.after == 0, before.inLog, before.parked.isInLog():
 	case before.put != nil && before.put.Err == nil:
-		send.After, send.PassesInvalid = before.put, true
+		send.After, send.PassesRefused = before.put, true
 	default:
 		send.Err = store.ErrNotNext
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// groupStore refuses the topics "refused" and "invalid", and makes the topic "new" wait. A result has the body as its
-// message id.
+// groupStore refuses the topics "refused", "invalid" and "late", and makes the topic "new" wait. A result has the body
+// as its message id.
 type groupStore struct {
 	recorder
 	created chan struct{}
@@ -39,6 +39,8 @@ func (s *groupStore) BeginGroup(puts []*store.Put) {
 			p.Err = store.ErrNotNext
 		case m.Topic == "invalid":
 			p.Err = errdefs.Invalid("body", "is wrong")
+		case m.Topic == "late":
+			p.Err = store.ErrNoRoom
 		case m.Topic == "new":
 			select {
 			case <-s.created:
@@ -181,6 +183,19 @@ func TestASendFollowsThePredecessorOfAnInvalidOne(t *testing.T) {
 			}
 		})
 	}
+}
+
+// No proxy may repeat a send that has found no room, as the sends behind it are stored. Proxies decide by the class.
+func TestASendWithoutRoomIsRefusedForGood(t *testing.T) {
+	withGroupCall(t, func(t *testing.T, c *groupCall) {
+		c.requests <- encodedGroup(sendTo("late", 1, 0))
+		c.requests <- encodedGroup(sendTo("old", 2, 1))
+		all := c.outcomes()
+		if errdefs.ClassOf(all[1].Err) != errdefs.FailedPrecondition || !errors.Is(all[1].Err, sendgroup.ErrNoRoom) ||
+			len(all[2].Results) != 1 {
+			t.Errorf("%v", all)
+		}
+	})
 }
 
 func TestAStoppingStorageAnswersTheSendsThatItHasGot(t *testing.T) {

@@ -22,9 +22,7 @@ func (g *putGroup) append() {
 				e.fail(err)
 			}
 		default:
-			if err := g.appendInEpoch(rest); err != nil {
-				e.fail(err)
-			}
+			g.appendWhenRoom(rest)
 		}
 	}
 	g.report()

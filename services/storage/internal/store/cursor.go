@@ -39,7 +39,9 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 	if s.o.Dedup != nil {
 		s.o.Dedup.BeginEpoch(dispatched)
 	}
-	s.epoch.Store(&epoch{cursors: cursors, inherited: tail, lite: lites, spellings: s.spellingsInUse(tail)})
+	next := &epoch{cursors: cursors, inherited: tail, lite: lites, spellings: s.spellingsInUse(tail)}
+	next.unconfirmed, next.unflushed = s.newBacklogs(end)
+	s.epoch.Store(next)
 	return nil
 }
 

@@ -2,11 +2,14 @@
 //
 // A put takes these steps (RocketMQ's DefaultMessageStore.asyncPutMessage, CommitLog.handleDiskFlushAndHA):
 //
-//	BeginGroup: legal? -> encode -> writable master? -> enough slaves? -> Log.AppendGroup   the message exists now
-//	Finish:     wait Flushed (sync flush) -> wait Acked(k) (sync master)                    each with the put's deadline
+//	BeginGroup: legal? -> encode -> room? -> writable master? -> enough slaves? -> Log.AppendGroup   it exists now
+//	Finish:     wait Flushed (sync flush) -> wait Acked(k) (sync master)              each with the put's deadline
 //
 // The puts of a group are checked and encoded without a lock (encode.go). They then share the write gate, the locks and
 // one write (append.go), and each gets its own result (report.go). Begin and BeginBatch are groups of one put.
+//
+// The store appends no more than it can confirm in time. While the slaves or the disk are too far behind (backlog.go),
+// a put waits for room, and is refused unstored when the rest of its time would not suffice (room.go).
 //
 // A repeat is not appended. It waits in the same way for its first copy, which package dedup finds.
 //

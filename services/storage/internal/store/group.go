@@ -34,8 +34,9 @@ type Put struct {
 	Wait    Wait
 	// After is an earlier put of the same group that must be in the log before this one, or nil.
 	After *Put
-	// PassesInvalid says that an invalid After does not block this put, which then follows the put before After.
-	PassesInvalid bool
+	// PassesRefused says that an After that is refused for good does not block this put, which then follows the put
+	// before After.
+	PassesRefused bool
 
 	// Pending and Err are what Begin or BeginBatch would return.
 	Pending Pending
@@ -47,19 +48,20 @@ type Put struct {
 // InLog reports whether BeginGroup has appended the put, or has found it in the log.
 func (p *Put) InLog() bool { return p.Err == nil && p.Pending.Status == PutOK }
 
-// Invalid reports whether the put was refused for what its messages are. No proxy repeats such a put, so the puts
-// behind it cannot overtake it.
-func (p *Put) Invalid() bool {
+// RefusedForGood reports whether the put was refused for what its messages are, or because its time has run out in the
+// wait for room. No proxy repeats such a put, so the puts behind it cannot overtake it.
+func (p *Put) RefusedForGood() bool {
 	if p.Err == nil {
 		return p.Pending.Status == MessageIllegal
 	}
 	class := errdefs.ClassOf(p.Err)
-	return class == errdefs.InvalidArgument || class == errdefs.Unimplemented || errors.Is(p.Err, ErrTooManyLiteTopics)
+	return class == errdefs.InvalidArgument || class == errdefs.Unimplemented ||
+		errors.Is(p.Err, ErrTooManyLiteTopics) || errors.Is(p.Err, ErrNoRoom)
 }
 
 // mayFollow reports whether the put that p must follow is in the log, or may still get there.
 func (p *Put) mayFollow() bool {
-	for p.PassesInvalid && p.After != nil && p.After.Invalid() {
+	for p.PassesRefused && p.After != nil && p.After.RefusedForGood() {
 		p.After = p.After.After
 	}
 	return p.After == nil || p.After.inProgress || p.After.InLog()

@@ -184,7 +184,7 @@ func TestAGroupSharesOneWriteAndItsFailure(t *testing.T) {
 func TestAnInvalidPutFailsNoNeighbour(t *testing.T) {
 	r, puts := newGroupRig(t), plainPuts(t, "T", 10)
 	for i, p := range puts[1:] {
-		p.After, p.PassesInvalid = puts[i], true
+		p.After, p.PassesRefused = puts[i], true
 	}
 	puts[1].Messages[0].Properties = record.AppendProperty(nil, record.PropertyTimerDelaySec, "1000000000")
 	puts[2].Messages[0].Body = make([]byte, fileSize)
@@ -194,7 +194,7 @@ func TestAnInvalidPutFailsNoNeighbour(t *testing.T) {
 	}
 	r.BeginGroup(puts)
 	for i, p := range puts {
-		if invalid := i == 1 || i == 2 || i == 7; p.Invalid() != invalid || p.InLog() == invalid {
+		if invalid := i == 1 || i == 2 || i == 7; p.RefusedForGood() != invalid || p.InLog() == invalid {
 			t.Errorf("put %d: %+v, %v", i, p.Pending, p.Err)
 		}
 	}

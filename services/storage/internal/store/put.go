@@ -54,7 +54,7 @@ type Wait struct {
 	Deadline time.Time
 	// Early learns that the messages are in the log, if the put then waits; it may be nil.
 	Early interface{ Appended() }
-	// NonBlocking refuses a put with ErrWouldWait if its append would wait for anything but the disk.
+	// NonBlocking refuses a put with ErrWouldWait if its append would wait for anything but the disk or for room.
 	NonBlocking bool
 	// AwaitSlaves keeps a put waiting although too few slaves are in sync.
 	AwaitSlaves bool

@@ -44,6 +44,10 @@ type Log interface {
 	Unreadable(offset int64, n int) error
 	FirstOffset() int64
 	End() int64
+	// FlushLimit is the offset up to which the log may grow for its disk. It changes only when Flushed moves.
+	FlushLimit() int64
+	// UnflushedTime estimates how long the disk needs for the bytes that are not flushed.
+	UnflushedTime() time.Duration
 	Flushed() *watermark.Mark
 	Readable() *watermark.Mark
 }
@@ -208,6 +212,8 @@ type epoch struct {
 	inherited map[queueKey]int64
 
 	spellings *spellings
+
+	unconfirmed, unflushed *backlog
 }
 
 type queueKey struct {

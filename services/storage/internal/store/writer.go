@@ -35,7 +35,8 @@ func (s *Store) Writer() (Writer, error) {
 	return w, nil
 }
 
-// Append appends a record and returns its end. The topic table and maxMessageSize have judged the message at its put,
+// Append appends a record and returns its end. It does not wait for room, so a caller of many appends calls AwaitRoom
+// before each. The topic table and maxMessageSize have judged the message at its put,
 // and are not asked again. An error of class InvalidArgument says that this record will never be taken.
 func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err error) {
 	s := w.s

@@ -179,6 +179,9 @@ func (r *Reviver) appendRetry(ctx context.Context, p unackedMessage, v *record.V
 		r.createdTopics[d.Topic] = err == nil
 	}
 	if err == nil {
+		err = r.writer.AwaitRoom(ctx, record.EncodedSize(&d, false))
+	}
+	if err == nil {
 		_, err = r.writer.Append(ctx, d)
 	}
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument {

@@ -1,0 +1,191 @@
+package store
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/watermark"
+)
+
+const (
+	// backlogTime is the period over which the progress of a backlog is measured. The log may be ahead of the slaves
+	// by what they have confirmed in that time, or by minUnconfirmed bytes.
+	backlogTime    = 500 * time.Millisecond
+	minUnconfirmed = 1 << 20
+	// uncheckedBytes is how much is appended between two looks at a backlog that is not full.
+	uncheckedBytes = 256 << 10
+	// maxDrainTime bounds the estimate of how long a backlog takes, which a short pause would inflate.
+	maxDrainTime = 2 * backlogTime
+)
+
+// backlog is the part of an epoch's log that the slaves, or the disk, still lack. It bounds that part by making appends
+// wait in the order of their arrival.
+type backlog struct {
+	log Log
+	// progress returns the watermark below which nothing is lacking. Until its first move, start stands for it.
+	progress func() *watermark.Mark
+	start    int64
+	// size returns how many bytes may be lacking, given how many were worked off within backlogTime.
+	size func(recent int64) int64
+
+	freeUpTo atomic.Int64  // Below this offset, an append need not look at the backlog.
+	waiters  atomic.Int32  // counts the puts that have the turn or wait for it.
+	turn     chan struct{} // is held from a put's wait until its append has ended.
+
+	mu         sync.Mutex
+	samples    []backlogSample // are the moves of the watermark within backlogTime, the oldest first.
+	lastSample backlogSample   // may have left that list.
+	// The store's own records may take ownCredit bytes without a wait. They get more when ownFrom is worked off.
+	ownCredit, ownFrom int64
+}
+
+type backlogSample struct {
+	at   time.Time
+	done int64
+	full bool
+}
+
+// backlogState is a backlog at one moment.
+type backlogState struct {
+	mark                *watermark.Mark
+	done, lacking, size int64 // done is the value of mark, and the others are bytes.
+	// rate is the bytes that are worked off each second. It is 0 unless the backlog has lately been full for a while.
+	rate float64
+}
+
+func (s backlogState) isFull() bool { return s.lacking >= s.size && s.mark.Err() == nil }
+
+// drainTime estimates how long the backlog and so many further bytes take, with a margin. It is 0 if that is unknown.
+func (s backlogState) drainTime(further int) time.Duration {
+	const margin = 1.25
+	if s.rate == 0 {
+		return 0
+	}
+	seconds := margin * float64(s.lacking+int64(further)) / s.rate
+	return time.Duration(min(seconds, maxDrainTime.Seconds()) * float64(time.Second))
+}
+
+func newBacklog(log Log, progress func() *watermark.Mark, start int64, size func(recent int64) int64) *backlog {
+	return &backlog{log: log, progress: progress, start: start, size: size, turn: make(chan struct{}, 1)}
+}
+
+// isFree reports whether an append may go ahead without a look at the backlog.
+func (b *backlog) isFree() bool { return b.waiters.Load() == 0 && b.log.End() < b.freeUpTo.Load() }
+
+// look measures the backlog.
+func (b *backlog) look() backlogState {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now, s := time.Now(), backlogState{mark: b.progress()}
+	s.done = s.mark.Load()
+	done, end := max(s.done, b.start), b.log.End()
+	for len(b.samples) > 0 && now.Sub(b.samples[0].at) > backlogTime {
+		b.samples = b.samples[1:]
+	}
+	var recent int64
+	if len(b.samples) > 0 {
+		recent = done - b.samples[0].done
+	}
+	s.lacking, s.size = end-done, b.size(recent)
+	b.addSample(backlogSample{now, done, s.lacking >= s.size})
+	for _, first := range b.samples {
+		if !first.full {
+			continue
+		}
+		if took := now.Sub(first.at); took >= backlogTime/2 {
+			s.rate = float64(done-first.done) / took.Seconds()
+		}
+		return s // While the backlog is nearly full, each put's time must be checked.
+	}
+	b.freeUpTo.Store(end + min(s.size-s.lacking, uncheckedBytes))
+	return s
+}
+
+// addSample leaves out the times at which nothing has changed, so that a pause does not pass for a low rate.
+func (b *backlog) addSample(s backlogSample) {
+	const samplesKept = 32
+	last := b.lastSample
+	if s.full && !last.full || s.done != last.done && s.at.Sub(last.at) >= backlogTime/samplesKept {
+		b.samples, b.lastSample = append(b.samples, s), s
+	}
+}
+
+// enter waits for the turn and for room. After a nil, the caller appends and then calls leave. The error is
+// context.DeadlineExceeded at the deadline, or the error of ctx.
+func (b *backlog) enter(ctx context.Context, deadline time.Time) (backlogState, error) {
+	b.waiters.Add(1)
+	if err := b.takeTurn(ctx, deadline); err != nil {
+		b.waiters.Add(-1)
+		return backlogState{}, err
+	}
+	for {
+		s := b.look()
+		if !s.isFull() {
+			return s, nil
+		}
+		// Any progress is worth a look, as the size grows with it.
+		if err := s.mark.WaitUntil(ctx, s.done+1, deadline); err != nil && s.mark.Err() == nil {
+			b.leave()
+			return s, err
+		}
+	}
+}
+
+func (b *backlog) takeTurn(ctx context.Context, deadline time.Time) error {
+	select {
+	case b.turn <- struct{}{}:
+		return nil
+	default:
+	}
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	select {
+	case b.turn <- struct{}{}:
+		return nil
+	case <-timer.C:
+		return context.DeadlineExceeded
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (b *backlog) leave() {
+	<-b.turn
+	b.waiters.Add(-1)
+}
+
+// awaitOwnRoom waits until the store may append a record of its own. These records come one by one, and would get
+// little in a line with the large groups of producers. So they may add half of the backlog's size each time that it
+// has been worked off, which leaves the other half to the producers.
+func (b *backlog) awaitOwnRoom(ctx context.Context, bytes int, deadline time.Time) error {
+	for !b.isFree() {
+		s := b.look()
+		if !s.isFull() && b.waiters.Load() == 0 || s.mark.Err() != nil {
+			return nil
+		}
+		from, granted := b.takeOwnCredit(s, bytes)
+		if granted {
+			return nil
+		}
+		if err := s.mark.WaitUntil(ctx, from, deadline); err != nil && s.mark.Err() == nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeOwnCredit grants bytes to the store's own records, or returns the offset that must be worked off first.
+func (b *backlog) takeOwnCredit(s backlogState, bytes int) (from int64, granted bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.ownCredit <= 0 {
+		if s.done < b.ownFrom {
+			return b.ownFrom, false
+		}
+		b.ownCredit, b.ownFrom = s.size/2, b.log.End()
+	}
+	b.ownCredit -= int64(bytes)
+	return 0, true
+}
