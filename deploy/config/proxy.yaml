@@ -111,8 +111,8 @@ classic:
   # RocketMQ calls this setting maxTransferBytesOnMessageInMemory.
   maxPullBytes: 256KiB
   # The send timeout of your classic producers. The proxy lets a send wait for a master, the disk or
-  # a slave until shortly before this time is over. An overloaded proxy refuses a send that has
-  # waited for two to three fifths of it.
+  # a slave until shortly before this time is over. An overloaded proxy refuses a send that it could
+  # not confirm within this time.
   sendMsgTimeout: 3s
   # How long a stopping proxy with shared routes keeps serving while classic clients may still have
   # a route to it. If you set only drainDelay, that value applies here too. The wait ends 10s before

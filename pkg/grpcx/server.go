@@ -70,7 +70,7 @@ type ServerOptions struct {
 	LargeRequests, LargeReplies []string
 	// PacedService is the full name of the service whose calls pass a Pacer; empty: none do.
 	PacedService string
-	// Overloaded is called when one of LargeRequests is refused for a lack of CPU or memory; may be nil.
+	// Overloaded is called when one of LargeRequests is refused for a lack of memory; may be nil.
 	Overloaded func()
 	// StallTime is how long a slow client's large message may keep other calls waiting for memory; 0: 2 s.
 	StallTime time.Duration

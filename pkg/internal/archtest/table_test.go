@@ -208,7 +208,8 @@ func table() map[string]string {
 		"services/internal/lite/litehome":             "client gen",
 		"services/internal/metadata/tablechunk":       "packed rocketmq/fastjson",
 		"services/internal/datapath/sendgroup":        "grpcx rocketmq/record gen",
-		"services/internal/datapath/node":             "network packedbatch turn client client/coordinator backoff grpcx rocketmq rocketmq/record gen services/internal/datapath/sendgroup services/internal/datapath/lane",
+		"services/internal/datapath/node":             "network packedbatch turn client client/coordinator backoff grpcx rocketmq rocketmq/record gen services/internal/datapath/sendgroup services/internal/datapath/lane services/internal/datapath/admission",
+		"services/internal/datapath/admission":        "watermark",
 		"services/internal/datapath/lane":             "backoff grpcx grpcx/protosniff gen services/internal/datapath/rawsocket",
 		"services/internal/datapath/rawsocket":        "",
 
@@ -221,12 +222,12 @@ func table() map[string]string {
 		"services/proxy/internal/suspend": "grpcx",
 		"services/proxy/internal/access":  "rocketmq rocketmq/remoting/frame rights grpcx grpcx/authz",
 		"services/proxy/internal/core":    "route filter client client/config client/coordinator backoff rocketmq access rights grpcx services/internal/datapath/node services/internal/lite/litehome gen",
-		"services/proxy/internal/classic": "network suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz services/internal/datapath/node services/internal/position services/internal/datapath/sendgroup services/internal/datapath/rawsocket peers",
+		"services/proxy/internal/classic": "network suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz services/internal/datapath/node services/internal/position services/internal/datapath/sendgroup services/internal/datapath/rawsocket peers services/internal/datapath/admission",
 
 		"services/proxy/internal/classic/mqadmin": "classic core route gen client client/config rights grpcx/authz rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting rocketmq/remoting/frame services/internal/datapath/node services/internal/datapath/sendgroup",
 
-		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/datapath/node",
-		"services/proxy/internal/route":          "services/internal/process/loglevel network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/datapath/node services/internal/datapath/lane services/internal/epochs services/internal/lite/litehome",
+		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/datapath/node services/internal/datapath/admission",
+		"services/proxy/internal/route":          "services/internal/process/loglevel network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/datapath/node services/internal/datapath/lane services/internal/epochs services/internal/lite/litehome services/internal/datapath/admission",
 		"services/proxy/internal/peers":          "gen route backoff grpcx network",
 		"services/tandemctl":                     "cli",
 		"services/tandemctl/internal/cli":        "own pkg gen services/internal/adminapi services/internal/archive services/internal/archive/bucket services/internal/archive/restore services/internal/archive/parents services/internal/process/certwatch",

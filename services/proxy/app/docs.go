@@ -59,7 +59,7 @@ var docs = authz.WithDocs(map[string]string{
 		"larger. RocketMQ calls this setting maxTransferBytesOnMessageInMemory.",
 	"classic.sendMsgTimeout": "The send timeout of your classic producers. The proxy lets a send wait for a " +
 		"master, the disk or a slave until shortly before this time is over. An overloaded proxy refuses a send " +
-		"that has waited for two to three fifths of it.",
+		"that it could not confirm within this time.",
 	"allowPlainText": "If true, the proxy accepts connections without TLS as well as connections with TLS. To set " +
 		"it to false, you need `tls.certFile`.",
 	"tls.certFile": "The PEM file with the certificate that the proxy shows to applications. If it is empty, the " +

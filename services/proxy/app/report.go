@@ -31,7 +31,7 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 	host, _ := os.Hostname() // Without a name the address identifies it.
 	a := peers.NewAnnouncer(shared.Cluster, env.Machine.Network, env.Logger)
 	a.Host, a.Listen, a.Version, a.StartedAt = host, main.Addr().String(), env.Version, time.Now()
-	a.RecentlyHitLimits, a.RouteMode = shared.Limits.Report, routeKinds[c.Classic.Routes]
+	a.RecentlyHitLimits, a.RouteMode = shared.RecentLimits, routeKinds[c.Classic.Routes]
 	a.RightsMode = shared.Gate.Mode()
 	if node != nil {
 		a.InProcessStorageNode = &clusterv1.Node{

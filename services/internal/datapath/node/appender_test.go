@@ -135,7 +135,7 @@ func TestATracedSendTakesTheSameWay(t *testing.T) {
 
 func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
 	a, master := startAppender(t)
-	l := openLink(linkKey{addr: "former"}, func(ctx context.Context, _ *storageLink) error {
+	l := openLink(linkKey{addr: "former"}, func() {}, func(ctx context.Context, _ *storageLink) error {
 		<-ctx.Done()
 		return nil
 	})

@@ -11,6 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/turn"
@@ -74,6 +75,11 @@ func (r *putRetrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Resu
 			}
 			return t.results, nil
 		case errors.Is(t.err, errNotQueued):
+		case errdefs.ReasonOf(t.err) == sendgroup.ErrNoRoom.Reason: // Later puts of the sender may be stored by now.
+			if r.mayBeStored {
+				return nil, r.lastErr
+			}
+			return nil, grpcx.ErrOverloaded
 		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoSendGroups):
 			r.put.OrderTicket.TurnBack()
 		default:
@@ -191,5 +197,8 @@ func (r *putRetrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
 	}
 	t.results, t.wasSent, t.err = r.storageClient.PutAt(turn.With(ctx, r.put.OrderTicket),
 		addr, messages, t.send.IsBatch)
+	if t.EndedWithPutOK() {
+		r.Admission.Progressed()
+	}
 	return t, nil
 }

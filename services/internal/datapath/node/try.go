@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/admission"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
@@ -28,7 +29,8 @@ type Try struct {
 
 	ctx            context.Context //nolint:containedctx // No goroutine waits for a try.
 	send           sendgroup.Send
-	estimatedBytes int // It estimates the bytes of the try in a group.
+	estimatedBytes int             // It estimates the bytes of the try in a group.
+	admitted       admission.Entry // It is set in a first try, until Append takes it over.
 	orderTicket    *turn.Turn
 	listener       TryListener
 	// The spans are nil unless the trace is recorded.

@@ -10,13 +10,28 @@ const heldPerFreeByte = 3
 
 func (s *Server) freeMemory() int64 { return s.opts.MaxMemory - s.usedMemory.Load() }
 
-// tryChargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection
-// gets a quarter of the budget, or room for one frame where that is more.
+// maxConnMemory is a quarter of the budget, or room for one frame where that is more.
+func (s *Server) maxConnMemory() int64 { return max(s.opts.MaxMemory/4, 2*int64(s.opts.MaxBody)) }
+
+// sendsLackMemory reports whether a further send with a body of that size should wait. Requests other than reads take
+// no more than they leave free, and a connection keeps an eighth of its part for its pulls and heartbeats.
+func (c *conn) sendsLackMemory(size int) bool {
+	s := c.server
+	held := s.usedMemory.Load() - s.readBytes.Load()
+	if b := c.brokerOfPort; b != nil && len(s.brokers) > 1 {
+		held = b.requestBytes.Load() - b.readBytes.Load()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return held > s.freeMemory() || c.requestBytes+int64(size) > s.maxConnMemory()/8*7
+}
+
+// tryChargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative.
 func (c *conn) tryChargeMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.server
-	if n > 0 && c.requestBytes+int64(n) > max(s.opts.MaxMemory/4, 2*int64(s.opts.MaxBody)) {
+	if n > 0 && c.requestBytes+int64(n) > s.maxConnMemory() {
 		return false
 	}
 	if n > 0 && !c.leavesMemoryToOthers(s.freeMemory()-int64(n)) {

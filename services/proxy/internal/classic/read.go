@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 // This file reads frames. A request that is too large, or for which there is no memory, is skipped and refused: the
@@ -108,6 +109,9 @@ func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err e
 		if !c.tryChargeMemory(need) {
 			err = c.skipBody(in, size-len(r.Body))
 			r.Body, r.earlyRefusal = nil, errBusy
+			if r.isSend() {
+				c.server.core.Limits.Reach(core.LimitSendMemory)
+			}
 			return cost, err
 		}
 		if r.isSend() && !r.Response() && 0 < size && size <= maxInlineBody {

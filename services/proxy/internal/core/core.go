@@ -69,6 +69,7 @@ func New(o Options, cluster *route.Cluster) *Core {
 		see(c.Delivered.Load(), attribute.String("step", "delivered"))
 		see(c.Acknowledged.Load(), attribute.String("step", "acknowledged"))
 	})
+	set.Totals("proxy.sends.refused", "{call}", "Sends refused for overload, by what is the limit", c.observeRefusedSends)
 	set.LogErr(o.Log)
 	return c
 }

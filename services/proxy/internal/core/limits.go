@@ -42,7 +42,9 @@ const (
 	LimitReceives
 	LimitSlowConsumers
 	LimitRequests
-	LimitSends
+	// LimitProcessor and LimitSendMemory are reached once for each send that they refuse.
+	LimitProcessor
+	LimitSendMemory
 	limitCount
 )
 
@@ -62,10 +64,11 @@ func (l Limit) report() *clusterv1.Limit {
 		},
 		LimitSlowConsumers: {"slow consumers hold the memory of the proxy, so it refuses receives", moreMemory},
 		LimitRequests:      {"classic clients hold the memory of the proxy, so it refuses requests", moreMemory},
-		LimitSends: {
-			"the proxy gets more sends than it can carry out in time, and refuses some",
-			"give it more CPU, or add proxies or broker groups",
+		LimitProcessor: {
+			"the proxy gets more sends than it can carry out in time, and refuses some: its processor is the limit",
+			"give it more CPU, or add proxies",
 		},
+		LimitSendMemory: {"the sends under way hold the memory of the proxy, so it refuses some", moreMemory},
 	}[l]
 	return &clusterv1.Limit{Problem: texts[0], Remedy: texts[1]}
 }
@@ -73,10 +76,14 @@ func (l Limit) report() *clusterv1.Limit {
 // Limits knows which limits were reached lately. The zero value is ready.
 type Limits struct {
 	reachedAt [limitCount]atomic.Int64 // Unix ns
+	reached   [limitCount]atomic.Int64
 }
 
 // Reach notes that a client was slowed or refused at a limit.
-func (ls *Limits) Reach(l Limit) { ls.reachedAt[l].Store(time.Now().UnixNano()) }
+func (ls *Limits) Reach(l Limit) {
+	ls.reachedAt[l].Store(time.Now().UnixNano())
+	ls.reached[l].Add(1)
+}
 
 // Report describes the limits that were reached lately.
 func (ls *Limits) Report() (all []*clusterv1.Limit) {

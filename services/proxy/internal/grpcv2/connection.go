@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -16,6 +17,9 @@ type connection struct {
 
 	met  sync.Once // sets peer
 	peer *access.Authenticator
+
+	// sendMemory is what the connection's sends hold of the SendGate, and lastSendBytes the size of its last bodies.
+	sendMemory, lastSendBytes atomic.Int64
 
 	mu    sync.Mutex
 	paces map[string]*pace // by client id, as a balancer shares its connections

@@ -80,6 +80,7 @@ type Broker struct {
 	roster               *roster.Roster // It knows which listed nodes really belong to the broker group.
 	health               health
 	responsiveness       responsiveness
+	overload             overload
 	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
 	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
 	liteLookupTimedOutAt sync.Map                  // It has, by address, when a lookup of a lite topic last timed out.

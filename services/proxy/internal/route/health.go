@@ -213,6 +213,7 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 		isMaster := st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER
 		beat := heartbeat{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()}
 		b.health.storageBeats.record(addr, beat)
+		b.overload.observe(st)
 		if f := st.GetFailover(); f.GetMasterServes() && b.IsGroupMember(addr) {
 			b.health.masterSighting.Store(&masterSighting{time.Now(), f.GetTimeout().AsDuration()})
 		}

@@ -1,0 +1,161 @@
+package grpcv2
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/datapath/admission"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+const (
+	// sendCallCost is the memory of a call of SendMessage beside its messages, with its goroutine, bytes.
+	sendCallCost = 32 << 10
+	// maxSendMemory bounds the memory of all such calls where half of the memory limit is more, bytes.
+	maxSendMemory = 2 << 30
+	// heldPerFreeByte is how much one connection may hold of that memory, as a multiple of what is still free. So heavy
+	// connections always leave some to a light one.
+	heldPerFreeByte = 8
+	// A call that waits has a goroutine, which costs CPU itself. So an overloaded proxy keeps few of them waiting.
+	minWaitingCalls, waitingCallsTime = 128, 150 * time.Millisecond
+)
+
+// errBusy has no details, as gRPC would encode them for each refusal.
+var errBusy = status.Error(status.Code(grpcx.ToStatus(grpcx.ErrOverloaded)), grpcx.ErrOverloaded.Error())
+
+// SendGate bounds the calls of SendMessage of a whole process. It refuses a call before that has a goroutine, if too
+// many calls wait for the processor, or if they hold half of the memory. The other half stays free for consumers.
+type SendGate struct {
+	guard      grpcx.Guard
+	limits     *core.Limits
+	waiting    *admission.Queue // counts the calls that have not reached their handler.
+	freeMemory atomic.Int64
+	// inHandlers counts the bytes of the bodies that wait for their broker groups. From about crowded on, the server
+	// reads no further requests, so calls then wait for memory and not for the processor.
+	inHandlers atomic.Int64
+	crowded    int64
+}
+
+// NewSendGate makes the gate of a process with a memory limit. The gate stands before the guard.
+func NewSendGate(guard grpcx.Guard, limits *core.Limits, memoryLimit int64) *SendGate {
+	g := &SendGate{
+		guard: guard, limits: limits, waiting: admission.NewQueue(minWaitingCalls, waitingCallsTime),
+		crowded: memoryLimit / 10,
+	}
+	g.freeMemory.Store(min(memoryLimit/2, maxSendMemory))
+	return g
+}
+
+// Tap is the server's tap.ServerInHandle. It counts nothing, as gRPC may drop a call without a word before its handler.
+func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, error) {
+	if info.FullMethodName != v2.MessagingService_SendMessage_FullMethodName {
+		return ctx, nil
+	}
+	c := connectionOf(ctx)
+	if free := g.freeMemory.Load(); free <= 0 || c.sendMemory.Load() > heldPerFreeByte*free {
+		g.limits.Reach(core.LimitSendMemory)
+		return ctx, errBusy
+	}
+	if !g.waiting.IsCongested() {
+		return ctx, nil
+	}
+	r := admission.Request{Sender: c, Work: 1, TimeLeft: time.Hour}
+	if deadline, bounded := ctx.Deadline(); bounded {
+		r.TimeLeft = time.Until(deadline) * 2 / 3 // The rest is for storing the send.
+	}
+	if g.waiting.Judge(r) != admission.Refuse {
+		return ctx, nil
+	}
+	g.waiting.Refused(r.Work)
+	if g.inHandlers.Load() > g.crowded {
+		g.limits.Reach(core.LimitSendMemory)
+	} else {
+		g.limits.Reach(core.LimitProcessor)
+	}
+	return ctx, errBusy
+}
+
+// Protect implements grpcx.Guard. It makes the calls of SendMessage count, from before any of their waits.
+func (g *SendGate) Protect(d *grpc.ServiceDesc) (*grpc.ServiceDesc, error) {
+	d, err := g.guard.Protect(d)
+	if err != nil {
+		return nil, err
+	}
+	counted := *d
+	counted.Methods = slices.Clone(d.Methods)
+	for i, m := range d.Methods {
+		if "/"+d.ServiceName+"/"+m.MethodName == v2.MessagingService_SendMessage_FullMethodName {
+			counted.Methods[i].Handler = g.count(m.Handler)
+		}
+	}
+	return &counted, nil
+}
+
+func (g *SendGate) count(next grpc.MethodHandler) grpc.MethodHandler {
+	return func(srv any, ctx context.Context, dec func(any) error, outer grpc.UnaryServerInterceptor) (any, error) {
+		c := connectionOf(ctx)
+		call := &sendCall{gate: g, conn: c, outer: outer, entry: g.waiting.Enter(c, 1)}
+		call.hold(c.lastSendBytes.Load())
+		defer call.end(ctx)
+		return next(srv, ctx, dec, call.intercept)
+	}
+}
+
+// sendCall is a call of SendMessage that has a goroutine.
+type sendCall struct {
+	gate    *SendGate
+	conn    *connection
+	outer   grpc.UnaryServerInterceptor // is the chain of the server's interceptors, which has the pacer.
+	entry   admission.Entry
+	memory  int64
+	started bool // The call has reached its handler.
+}
+
+// hold sets the memory of the call. Until its request is read, the size of the connection's last request is a guess.
+func (c *sendCall) hold(bodyBytes int64) {
+	more := sendCallCost + 2*bodyBytes - c.memory // The bodies are there as they came, and decoded.
+	c.memory += more
+	c.conn.sendMemory.Add(more)
+	c.gate.freeMemory.Add(-more)
+}
+
+func (c *sendCall) intercept(
+	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (any, error) {
+	send, _ := req.(*v2.SendMessageRequest)
+	size := int64(bodyBytes(send.GetMessages()))
+	c.conn.lastSendBytes.Store(size)
+	c.hold(size)
+	return c.outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
+		outcome := admission.Done
+		if ctx.Err() != nil {
+			outcome = admission.Late
+		}
+		c.started = true
+		c.gate.waiting.Leave(c.entry, outcome)
+		c.gate.waiting.Progressed()
+		c.gate.inHandlers.Add(size)
+		defer c.gate.inHandlers.Add(-size)
+		return handler(ctx, req)
+	})
+}
+
+func (c *sendCall) end(ctx context.Context) {
+	c.conn.sendMemory.Add(-c.memory)
+	c.gate.freeMemory.Add(c.memory)
+	switch {
+	case c.started:
+	case ctx.Err() != nil:
+		c.gate.waiting.Leave(c.entry, admission.Late)
+	default:
+		c.gate.waiting.Leave(c.entry, admission.Failed)
+	}
+}
