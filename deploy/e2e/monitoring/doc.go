@@ -6,8 +6,8 @@
 //   - `outage`: they lose a master, a whole broker group and the ledger's majority, and then all targets. Must hold:
 //     each alert for that fires.
 //   - `slave`, `masters`, `configsync`, `tables`, `disk`, `retention`, `damage`, `consumers`, `ledger`, `witness`,
-//     `dedup`, `archive`, `certificate`, `standby`: each has a small cluster without an alert, which then suffers
-//     its faults (deploy/e2e/monitoring/scenes.go). Must hold: the same.
+//     `dedup`, `archive`, `certificate`, `standby`, `overload`: each has a small cluster without an alert, which
+//     then suffers its faults (deploy/e2e/monitoring/scenes.go). Must hold: the same.
 //
 // The faults of the small clusters all happen at the same time. An alert that no scene tries, a rule that fails to
 // evaluate, and a metric that the manual lacks are errors too.

@@ -74,9 +74,11 @@ func named(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "monitoring")
 }
 
-func (a application) send(ctx context.Context) error {
+func (a application) send(ctx context.Context) error { return a.sendBody(ctx, []byte("order")) }
+
+func (a application) sendBody(ctx context.Context, body []byte) error {
 	_, err := a.SendMessage(named(ctx), &v2.SendMessageRequest{Messages: []*v2.Message{{
-		Topic: &v2.Resource{Name: topic}, Body: []byte("order"),
+		Topic: &v2.Resource{Name: topic}, Body: body,
 		SystemProperties: &v2.SystemProperties{MessageId: rand.Text(), MessageType: v2.MessageType_NORMAL},
 	}}})
 	return err

@@ -36,7 +36,7 @@ func scenes() map[string]scene {
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
 		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
 		"certificate": (*site).certificate, "standby": (*site).standby, "outage": (*site).outage,
-		"open-proxy": (*site).openProxy,
+		"open-proxy": (*site).openProxy, "overload": (*site).overload,
 	}
 }
 
@@ -72,6 +72,18 @@ func (s *site) slave(ctx context.Context) []fault {
 		c.Nodes[1].SetPeers([]string{c.Addr(), c.Addrs[1]})
 		restart(c.Nodes[1].Storage())
 	}, []string{"TandemTooFewSlaves", "TandemPutsFailing", `TandemSlaveBehind tandem_node="1"`}}}
+}
+
+func (s *site) overload(ctx context.Context) []fault {
+	c := s.group(cluster.Broker, 2)
+	s.start(ctx)
+	return []fault{{"large sends behind a slave that takes nothing", func() {
+		app := dialProxy(c)
+		c.Nodes[1].Storage().Freeze(true)
+		for range 4 {
+			s.repeat(ctx, func(ctx context.Context) error { return app.sendBody(ctx, make([]byte, fileSize/2)) })
+		}
+	}, []string{`TandemSendsRefused limit="link", broker="broker-a"`}}}
 }
 
 func (s *site) witness(ctx context.Context) []fault {

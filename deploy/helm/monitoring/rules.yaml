@@ -400,6 +400,19 @@ groups:
             Start its peers: the first complete table replaces the broken one. If no peer has one, load a backup with
             `tandemctl config import FILE --replace`.
 
+      - alert: TandemSendsRefused
+        expr: |
+          sum by (namespace, tandem_cluster, limit, broker) (
+            rate(proxy_sends_refused_total[1m]) * on (job, instance) group_left (tandem_cluster) tandem:node:info
+          ) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Proxies refuse {{ $value | humanize }} sends a second. The limit is: {{ $labels.limit }} {{ $labels.broker }}"
+          runbook: >-
+            Producers send more than the cluster carries. With link, disk or master, speed that part of the broker group
+            up, or add a broker group. With processor or memory, give the proxies more of it, or add proxies.
+
       - alert: TandemProxyMisconfigured
         expr: |
           max by (namespace, tandem_cluster, broker) (
