@@ -23,7 +23,7 @@ func Loads(ctx context.Context, dir, name string) *exec.Cmd {
 	must.Do(os.CopyFS(dir, must.Get(fs.Sub(loads, "loads"))))
 	classpath := Install(ctx, name).Classpath()
 	(&Client{Name: name, Dir: dir}).step(ctx, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", classpath,
-		"Loads.java", class+".java")
+		"Loads.java", "Overload.java", class+".java")
 	return exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-Duser.home="+dir, "-Drocketmq.log.level=WARN",
 		"-cp", dir+":"+classpath, class)
 }

@@ -4,6 +4,7 @@
 //	receives   one node holds 100,000 idle receives of 1,000 gRPC consumers in 50 groups
 //	clients    three nodes get twice the sends of 1 KiB that they can carry, from 2,000 clients that also pull
 //	large      the same with bodies of 4 MiB from 64 clients
+//	link       RocketMQ's Java clients offer a pair up to five times what its replication link carries
 //	lite       three nodes serve 100,000 lite topics to 100 members, and then lose their master
 //	waves      ten waves of 100,000 lite topics come and expire on one node
 //	urgent     urgent messages pass a backlog of a million on one node
@@ -44,6 +45,15 @@
 //   - If the master's kernel time rises, the cause is the node's page cache: a new log file, or the memory limit.
 //   - If the master uses less than its half of a core, and cores are idle, the cause is a wait for the disk or for a
 //     slave.
+//
+// In `link`, the slave copies the log through a relay that carries 10 MB/s. The classic client and the client for gRPC
+// send messages of 128 KiB asynchronously, with their own timeouts and retries, and without compression. Each offers
+// 1.5 times the link's rate for 23 s, and then both together five times. In the last 15 s, 0.8 of that rate must be
+// confirmed. A push consumer must get each confirmed message within 3 s. With -rocketmq, a pair of RocketMQ gets these
+// loads too.
+//
+// Each client then offers three times the link's rate by synchronous sends, to that pair and a second broker group. No
+// send may fail in the last 15 s, and the second group must store more than the first attempts explain.
 //
 // The scene lite is played with 100 lite topics and with the full number, each time on new servers and with the same
 // number of messages. Live memory is the heap and the stacks after a garbage collection. With -rocketmq, one broker of

@@ -72,7 +72,7 @@ func (s *liteRocket) start(ctx context.Context) {
 }
 
 func (s *liteRocket) createTables(ctx context.Context) {
-	const createTopic, createGroup = 17, 200
+	const createGroup = 200
 	conn := must.Get(remoting.Connect(ctx, new(net.Dialer).DialContext, s.broker, 1<<20))
 	defer conn.Close() //nolint:errcheck // all answers have come
 	attributes := map[string]string{}
@@ -83,12 +83,7 @@ func (s *liteRocket) createTables(ctx context.Context) {
 		"groupName": featureName, "consumeMessageOrderly": true, "attributes": attributes,
 	})))
 	must.Dof(err, "create the group on RocketMQ")
-	queues := strconv.Itoa(featureQueues)
-	_, _, err = conn.Call(ctx, createTopic, map[string]string{
-		"topic": featureName, "defaultTopic": "TBW102", "readQueueNums": queues, "writeQueueNums": queues, "perm": "6",
-		"topicFilterType": "SINGLE_TAG", "order": "false", "attributes": "+message.type=LITE",
-	}, nil)
-	must.Dof(err, "create the topic on RocketMQ")
+	createRocketTopic(ctx, s.broker, featureName, strconv.Itoa(featureQueues), "LITE")
 }
 
 var histogramTotal = regexp.MustCompile(`(?m)^Total +\d+ +(\d+)`)

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	withRocketMQ  = flag.Bool("rocketmq", false, "play the scenes pulls, receives and lite on RocketMQ too")
+	withRocketMQ  = flag.Bool("rocketmq", false, "play the scenes pulls, receives, link and lite on RocketMQ too")
 	profileDir    = flag.String("profile", "", "folder for profiles of the first node's CPU and heap under the load")
 	retentionRate = flag.Float64("rate", 200, "MB a second in the scene retention")
 )
@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 
 func TestScale(t *testing.T) {
 	for _, name := range []string{
-		"pulls", "receives", "clients", "large", "lite", "waves", "urgent", "longlog",
+		"pulls", "receives", "clients", "large", "link", "lite", "waves", "urgent", "longlog",
 		"delayed", "waiting", "transactions", "retention", "quotas",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -63,6 +63,8 @@ func (r *run) play(ctx context.Context, name string, l *cluster.Launcher) {
 		r.overload(ctx, l, manyClients(overloadClients))
 	case "large":
 		r.overload(ctx, l, largeBodies)
+	case "link":
+		r.playFullLink(ctx, l)
 	case "lite":
 		r.manyLiteTopics(ctx, l)
 	case "waves":

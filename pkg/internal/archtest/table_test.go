@@ -260,7 +260,7 @@ func table() map[string]string {
 		"deploy/e2e/procedures":                  "pkg clients rig/cluster rig internal/judge rig/machines internal/manual internal/must internal/steady internal/wait",
 		"deploy/e2e/rig/machines":                "",
 		"deploy/e2e/internal/light":              "pkg gen",
-		"deploy/e2e/scale":                       "pkg gen rig/cluster rig/faults rig/rocketmq internal/waiting rig/cgroup rig internal/light internal/must internal/wait internal/judge",
+		"deploy/e2e/scale":                       "pkg gen clients rig/cluster rig/faults rig/rocketmq internal/waiting rig/cgroup rig internal/light internal/must internal/wait internal/judge",
 		"deploy/e2e/internal/steady":             "backoff client spawn rig internal/judge internal/must",
 		"deploy/e2e/internal/must":               "backoff",
 		"deploy/e2e/internal/wait":               "backoff",

@@ -39,10 +39,13 @@ public final class ClassicLoads implements Loads.Client {
     }
 
     @Override
-    public Loads.Sender sender(String endpoint, String topic) throws MQClientException {
+    public Loads.Sender sender(String endpoint, String topic, boolean usualTimeout) throws MQClientException {
         var producer = new DefaultMQProducer("benchmark", account());
         producer.setNamesrvAddr(endpoint);
-        producer.setSendMsgTimeout(15_000);
+        if (!usualTimeout) {
+            producer.setSendMsgTimeout(15_000);
+        }
+        producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE); // A body of zeros would lose its size.
         producer.start();
         return new Loads.Sender() {
             @Override

@@ -20,18 +20,19 @@ public final class GrpcLoads implements Loads.Client {
         Loads.serve(new GrpcLoads());
     }
 
-    private static ClientConfiguration config(String endpoint) {
+    private static ClientConfiguration config(String endpoint, boolean usualTimeout) {
         var options = ClientConfiguration.newBuilder().setEndpoints(endpoint).enableSsl(false);
         String key = System.getenv("TANDEM_ACCESS_KEY"), secret = System.getenv("TANDEM_SECRET_KEY");
         if (key != null) {
             options.setCredentialProvider(new StaticSessionCredentialsProvider(key, secret));
         }
-        return options.setRequestTimeout(Duration.ofSeconds(15)).build();
+        return (usualTimeout ? options : options.setRequestTimeout(Duration.ofSeconds(15))).build();
     }
 
     @Override
-    public Loads.Sender sender(String endpoint, String topic) throws ClientException {
-        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(config(endpoint)).setTopics(topic).build();
+    public Loads.Sender sender(String endpoint, String topic, boolean usualTimeout) throws ClientException {
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(config(endpoint, usualTimeout))
+            .setTopics(topic).build();
         return new Loads.Sender() {
             @Override
             public void send(byte[] body, String tag, String messageGroup) throws ClientException {
@@ -54,7 +55,7 @@ public final class GrpcLoads implements Loads.Client {
     @Override
     public Closeable consumer(String endpoint, String topic, String group, String tag, int pullSize,
         LongConsumer listener) throws ClientException {
-        return PROVIDER.newPushConsumerBuilder().setClientConfiguration(config(endpoint)).setConsumerGroup(group)
+        return PROVIDER.newPushConsumerBuilder().setClientConfiguration(config(endpoint, false)).setConsumerGroup(group)
             .setSubscriptionExpressions(Map.of(topic, new FilterExpression(tag)))
             .setMessageListener(m -> {
                 listener.accept(m.getBody().getLong());

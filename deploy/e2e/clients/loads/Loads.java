@@ -26,17 +26,20 @@ import java.util.function.LongConsumer;
  * ENDPOINT TOPIC COUNT live GROUP
  * ENDPOINT TOPIC COUNT join GROUP
  * ENDPOINT TOPIC COUNT pace PER_SECOND
+ * ENDPOINT TOPIC 0 open GROUP BODY_BYTES
+ * ENDPOINT TOPIC 0 offer PER_SECOND SECONDS SECONDS_LEFT_OUT sync|async
  * ENDPOINT TOPIC 0 leave
  * </pre>
  *
- * The command join starts a producer and a consumer, which pace uses and leave stops.
+ * The command join starts a producer and a consumer, which pace uses and leave stops. The command open does
+ * the same for offer, whose answer Overload.java describes.
  *
- * The answer is "> ok MESSAGES PER_SECOND P50_MICROS P99_MICROS", with 0 for what a command does not measure.
+ * Each other answer is "> ok MESSAGES PER_SECOND P50_MICROS P99_MICROS", with 0 for what a command does not measure.
  */
 final class Loads {
     private static final ExecutorService THREADS = Executors.newCachedThreadPool();
     private static final int BODY_BYTES = 1024;
-    private static final int USUAL_PULL = 32;
+    static final int USUAL_PULL = 32;
     private static final int RARE_EVERY = 1000;
     private static final int MESSAGE_GROUPS = 500;
     private static final int LIVE_PER_SECOND = 200;
@@ -45,7 +48,8 @@ final class Loads {
 
     /** Client is one of RocketMQ's. */
     interface Client {
-        Sender sender(String endpoint, String topic) throws Exception;
+        /** With usualTimeout, a send has the client's own 3 s in place of 15 s. */
+        Sender sender(String endpoint, String topic, boolean usualTimeout) throws Exception;
 
         /**
          * Starts a push consumer. Its listener gets the number with which each body begins. Only the classic client
@@ -74,6 +78,8 @@ final class Loads {
 
     /** The pair between the commands join and leave; else null. */
     private static Pair joined;
+    /** The same for the commands open and leave. */
+    private static Overload opened;
 
     private final Client client;
     private final String endpoint;
@@ -101,6 +107,12 @@ final class Loads {
                     case "live" -> load.live(w[4]);
                     case "join" -> load.join(w[4]);
                     case "pace" -> load.pace(joined, Integer.parseInt(w[4]));
+                    case "open" -> {
+                        opened = new Overload(client, w[0], w[1], w[4], Integer.parseInt(w[5]));
+                        yield "0 0 0 0";
+                    }
+                    case "offer" -> opened.offer(Double.parseDouble(w[4]), Integer.parseInt(w[5]),
+                        Integer.parseInt(w[6]), w[7].equals("sync"));
                     case "leave" -> leave();
                     default -> throw new IllegalArgumentException("no such command: " + w[3]);
                 });
@@ -115,7 +127,7 @@ final class Loads {
     private String send(int callers, boolean fifo) throws Exception {
         long[] took = new long[count];
         var next = new AtomicInteger();
-        try (Sender sender = client.sender(endpoint, topic)) {
+        try (Sender sender = client.sender(endpoint, topic, false)) {
             Callable<Void> caller = () -> {
                 for (int i = next.getAndIncrement(); i < count; i = next.getAndIncrement()) {
                     byte[] body = body(0);
@@ -167,7 +179,7 @@ final class Loads {
         Closeable consumer = client.consumer(endpoint, topic, group, "*", USUAL_PULL,
             sent -> arrivals.add(System.nanoTime() - sent));
         try {
-            return new Pair(client.sender(endpoint, topic), consumer, arrivals);
+            return new Pair(client.sender(endpoint, topic, false), consumer, arrivals);
         } catch (Exception e) {
             closeLater(consumer);
             throw e;
@@ -193,8 +205,9 @@ final class Loads {
     }
 
     private static String leave() throws IOException {
-        Pair pair = joined;
+        Closeable pair = joined != null ? joined : opened;
         joined = null;
+        opened = null;
         if (pair != null) {
             pair.close();
         }
@@ -236,9 +249,9 @@ final class Loads {
     }
 
     /** Closes in the background, because the gRPC client waits for the end of its long polls. */
-    private static void closeLater(Closeable consumer) {
+    static void closeLater(Closeable client) {
         THREADS.submit(() -> {
-            consumer.close();
+            client.close();
             return null;
         });
     }
