@@ -76,7 +76,7 @@ func Enter[R any](ctx context.Context, e *Entry, handle func(context.Context) (R
 // Run is Enter on the goroutine of a stream's handler, for a call that has come by another protocol. handle returns the
 // bytes of its reply. They count as the memory of a reply until answer, which gets the call's status, has returned.
 func (e *Entry) Run(ctx context.Context, handle func(context.Context) (int, error), answer func(error)) {
-	e.server.awaitTurn(e.to.method)
+	_ = e.server.awaitTurn(ctx, e.to.method) // The handler sees a context that has ended.
 	var replyBytes int
 	held, err := e.run(ctx, func(ctx context.Context) (err error) {
 		replyBytes, err = handle(ctx)

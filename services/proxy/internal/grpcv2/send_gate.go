@@ -101,6 +101,7 @@ func (g *SendGate) Protect(d *grpc.ServiceDesc) (*grpc.ServiceDesc, error) {
 
 func (g *SendGate) count(next grpc.MethodHandler) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, dec func(any) error, outer grpc.UnaryServerInterceptor) (any, error) {
+		grpcx.GrowStack() // Under load, most calls have a new goroutine.
 		c := connectionOf(ctx)
 		call := &sendCall{gate: g, conn: c, outer: outer, entry: g.waiting.Enter(c, 1)}
 		call.hold(c.lastSendBytes.Load())
@@ -155,6 +156,7 @@ func (c *sendCall) end(ctx context.Context) {
 	case c.started:
 	case ctx.Err() != nil:
 		c.gate.waiting.Leave(c.entry, admission.Late)
+		c.gate.waiting.Progressed()
 	default:
 		c.gate.waiting.Leave(c.entry, admission.Failed)
 	}
