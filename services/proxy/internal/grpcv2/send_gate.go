@@ -25,7 +25,7 @@ const (
 	// connections always leave some to a light one.
 	heldPerFreeByte = 8
 	// A call that waits has a goroutine, which costs CPU itself. So an overloaded proxy keeps few of them waiting.
-	minWaitingCalls, waitingCallsTime = 128, 150 * time.Millisecond
+	minWaitingCalls, waitingCallsTime = 128, 100 * time.Millisecond
 )
 
 // errBusy has no details, as gRPC would encode them for each refusal.
@@ -37,6 +37,7 @@ type SendGate struct {
 	guard      grpcx.Guard
 	limits     *core.Limits
 	waiting    *admission.Queue // counts the calls that have not reached their handler.
+	refusedAt  atomic.Int64     // is when that queue was last too long, in Unix ns.
 	freeMemory atomic.Int64
 	// inHandlers counts the bytes of the bodies that wait for their broker groups. From about crowded on, the server
 	// reads no further requests, so calls then wait for memory and not for the processor.
@@ -54,7 +55,7 @@ func NewSendGate(guard grpcx.Guard, limits *core.Limits, memoryLimit int64) *Sen
 	return g
 }
 
-// Tap is the server's tap.ServerInHandle. It counts nothing, as gRPC may drop a call without a word before its handler.
+// Tap is the server's tap.ServerInHandle.
 func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, error) {
 	if info.FullMethodName != v2.MessagingService_SendMessage_FullMethodName {
 		return ctx, nil
@@ -64,23 +65,36 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 		g.limits.Reach(core.LimitSendMemory)
 		return ctx, errBusy
 	}
-	if !g.waiting.IsCongested() {
+	if !g.waiting.IsBusy() {
 		return ctx, nil
 	}
+	now := time.Now()
 	r := admission.Request{Sender: c, Work: 1, TimeLeft: time.Hour}
 	if deadline, bounded := ctx.Deadline(); bounded {
-		r.TimeLeft = time.Until(deadline) * 2 / 3 // The rest is for storing the send.
+		r.TimeLeft = deadline.Sub(now) * 2 / 3 // The rest is for storing the send.
 	}
-	if g.waiting.Judge(r) != admission.Refuse {
-		return ctx, nil
+	if g.waiting.Judge(r) == admission.Refuse {
+		g.countRefusal(now)
+		return ctx, errBusy
 	}
-	g.waiting.Refused(r.Work)
+	// A busy process may not run the call's goroutine for a long time, so the call counts from now on. gRPC may still
+	// drop it without a word, and then only its context ends.
+	call := g.begin(c)
+	call.claim = context.AfterFunc(ctx, func() { call.end(ctx) })
+	if now.UnixNano()-g.refusedAt.Load() < int64(time.Second) { // The few admitted calls cannot crowd the scheduler.
+		return grpcx.WithoutPacing(context.WithValue(ctx, sendCallKey{}, call)), nil
+	}
+	return context.WithValue(ctx, sendCallKey{}, call), nil
+}
+
+func (g *SendGate) countRefusal(now time.Time) {
+	g.waiting.Refused(1)
+	g.refusedAt.Store(now.UnixNano())
 	if g.inHandlers.Load() > g.crowded {
 		g.limits.Reach(core.LimitSendMemory)
 	} else {
 		g.limits.Reach(core.LimitProcessor)
 	}
-	return ctx, errBusy
 }
 
 // Protect implements grpcx.Guard. It makes the calls of SendMessage count, from before any of their waits.
@@ -102,19 +116,31 @@ func (g *SendGate) Protect(d *grpc.ServiceDesc) (*grpc.ServiceDesc, error) {
 func (g *SendGate) count(next grpc.MethodHandler) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, dec func(any) error, outer grpc.UnaryServerInterceptor) (any, error) {
 		grpcx.GrowStack() // Under load, most calls have a new goroutine.
-		c := connectionOf(ctx)
-		call := &sendCall{gate: g, conn: c, outer: outer, entry: g.waiting.Enter(c, 1)}
-		call.hold(c.lastSendBytes.Load())
+		call, _ := ctx.Value(sendCallKey{}).(*sendCall)
+		if call == nil || !call.claim() {
+			call = g.begin(connectionOf(ctx))
+		}
+		call.outer = outer
 		defer call.end(ctx)
 		return next(srv, ctx, dec, call.intercept)
 	}
 }
 
-// sendCall is a call of SendMessage that has a goroutine.
+func (g *SendGate) begin(c *connection) *sendCall {
+	call := &sendCall{gate: g, conn: c, entry: g.waiting.Enter(c, 1)}
+	call.hold(c.lastSendBytes.Load())
+	return call
+}
+
+type sendCallKey struct{}
+
+// sendCall is a call of SendMessage that the gate counts.
 type sendCall struct {
-	gate    *SendGate
-	conn    *connection
-	outer   grpc.UnaryServerInterceptor // is the chain of the server's interceptors, which has the pacer.
+	gate  *SendGate
+	conn  *connection
+	outer grpc.UnaryServerInterceptor // is the chain of the server's interceptors, which has the pacer.
+	// claim takes a call over that Tap has begun. It reports false if the end of its context has ended it first.
+	claim   func() bool
 	entry   admission.Entry
 	memory  int64
 	started bool // The call has reached its handler.

@@ -58,7 +58,7 @@ func (s *gatedServer) SendMessage(ctx context.Context, _ *v2.SendMessageRequest)
 // call begins a call with a timeout of 3 s, and returns the code with which the gate has let it in or refused it.
 func (s *gatedServer) call(ctx context.Context, method string) codes.Code {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	_, err := s.gate.Tap(ctx, &tap.Info{FullMethodName: method})
+	ctx, err := s.gate.Tap(ctx, &tap.Info{FullMethodName: method})
 	if err != nil || method != v2.MessagingService_SendMessage_FullMethodName {
 		cancel()
 		return status.Code(err)
@@ -83,7 +83,7 @@ func TestSendsLeaveHalfOfTheMemoryToConsumers(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const memory = 16 << 20
 		stored := make(chan struct{})
-		s, admitted := newGatedServer(t, memory, func() {}, func() { <-stored }), 0
+		s, admitted := newGatedServer(t, memory, func() { <-stored }, func() {}), 0
 		for s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName) == codes.OK && admitted < memory {
 			admitted++
 		}
@@ -93,6 +93,10 @@ func TestSendsLeaveHalfOfTheMemoryToConsumers(t *testing.T) {
 		}
 		close(stored)
 		s.calls.Wait()
+		dropped, drop := context.WithCancel(t.Context()) // gRPC may drop a call behind its tap handle.
+		_, _ = s.gate.Tap(dropped, &tap.Info{FullMethodName: v2.MessagingService_SendMessage_FullMethodName})
+		drop()
+		synctest.Wait()
 		if free := s.gate.freeMemory.Load(); free != memory/2 {
 			t.Errorf("%d bytes are free after all calls have ended", free)
 		}
