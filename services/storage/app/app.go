@@ -278,6 +278,7 @@ func (a *app) openQueues() error {
 	}
 	a.dispatch, err = derived.New(derived.Options{
 		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observe,
+		IndexLog: commitlog.Background{Log: a.log},
 		OnDamage: a.recordSkippedDamage, OnSuspect: a.inspector.InspectLater,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)
@@ -462,7 +463,7 @@ func (a *app) openServer() error {
 	}
 	a.repairer = repairer
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
-		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
+		Log: commitlog.IntactBackground{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
 		Operator: a.role, Sites: a.role.Sites(),
 		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status,
 		Watched:      a.configLink.OnRoleWatcherChange,

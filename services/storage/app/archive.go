@@ -161,7 +161,7 @@ func (n archivedNode) ReadAt(ctx context.Context, b []byte, offset int64) error 
 		return err
 	}
 	defer turn.End()
-	view, release, err := commitlog.Intact{Log: n.log}.View(offset, len(b))
+	view, release, err := commitlog.IntactBackground{Log: n.log}.View(offset, len(b))
 	defer release()
 	if copy(b, view) < len(b) {
 		return cmp.Or(err, io.ErrUnexpectedEOF)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
@@ -16,7 +17,8 @@ const peerReadTimeout = 2 * time.Second
 // openInspector needs the log and the queues.
 func (a *app) openInspector() (err error) {
 	dispatched := func() int64 { return a.dispatch.Dispatched().Load() }
-	a.scrubs, err = check.NewScrubber(a.log, a.queues, dispatched, a.cfg.levels, a.env.MeterProvider.Meter(scope+"check"))
+	a.scrubs, err = check.NewScrubber(commitlog.Background{Log: a.log}, a.queues, dispatched, a.cfg.levels,
+		a.env.MeterProvider.Meter(scope+"check"))
 	a.inspector = check.NewDamageInspector(a.damage, a.scrubs, a.env.Logger)
 	return err
 }

@@ -50,6 +50,7 @@ func (a *app) addKeyIndex() store.Keys {
 	index := keyindex.New(a.fs, c.StorePathRootDir, keyindex.Options{
 		Layout:  keyindex.Layout{Slots: int32(c.MaxHashSlotNum), Entries: int32(c.MaxIndexNum)},
 		Reserve: indexReserve, Flushed: a.log.Checkpoint().SetIndex, Log: a.env.Logger,
+		SyncsInPieces: c.FlushDiskType == syncFlush,
 	})
 	return struct {
 		*keyindex.Index

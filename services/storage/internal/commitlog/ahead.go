@@ -3,15 +3,16 @@ package commitlog
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 )
 
 const (
-	// zeroPiece is how many zeros are written at a time, and zeroGroup how many between two syncs, bytes. A sync of all
-	// at once would keep every other write to the disk waiting for seconds.
-	zeroPiece = 1 << 20
-	zeroGroup = 8 * zeroPiece
+	// zeroPiece is how many zeros are written and synced at a time, bytes. The flush of a send waits for one piece at most.
+	zeroPiece = 256 << 10
+	// zeroRest is the usual pause after a piece, as a multiple of the time of its sync.
+	zeroRest = 9
 	// A slave asks for its next file when 1/slaveLead of the one in use is left: it fills none, so it needs little time.
 	slaveLead = 4
 )
@@ -63,7 +64,8 @@ func (l *Log) makeNext() (*mappedfile.File, error) {
 }
 
 // fillAhead writes zeros into a file that was made ahead, until an append takes it. It is only for SyncFlush: a sync of
-// blocks that were never written must also change the file system's tables, and every send would wait for that.
+// blocks that were never written must also change the file system's tables, and every send would wait for that. A file
+// that is filled only in part works as well, so the zeros give way to the sends.
 func (l *Log) fillAhead(ctx context.Context, f *mappedfile.File) error {
 	size := f.End() - f.Start()
 	zeros := make([]byte, min(size, zeroPiece))
@@ -72,20 +74,43 @@ func (l *Log) fillAhead(ctx context.Context, f *mappedfile.File) error {
 		if unused, err := l.writeUnused(f, piece, pos); !unused || err != nil {
 			return err
 		}
-		pos += int64(len(piece))
-		if pos%zeroGroup != 0 && pos < size {
-			continue
-		}
 		if !f.Acquire() { // a truncation removes it
 			return nil
 		}
+		began, before := time.Now(), l.End()
 		err := f.Sync()
 		f.Release()
 		if err != nil {
 			return l.fail(err)
 		}
+		pos += int64(len(piece))
+		end := l.End()
+		isLate := size-pos > f.Start()-end
+		l.rest(ctx, restAfterZeros(time.Since(began), isLate, end-min(before, l.Flushed().Load())))
 	}
 	return nil
+}
+
+// restAfterZeros returns the pause after a piece of zeros whose sync took that long. isLate says that the log has less
+// left of its file than there is to fill of the next one. sent is how many bytes of the log wanted the disk meanwhile.
+// The zeros hurry only for sends that are small: these gain most from them, and leave most of the disk's bandwidth.
+func restAfterZeros(took time.Duration, isLate bool, sent int64) time.Duration {
+	if isLate && sent < zeroPiece/2 {
+		return took
+	}
+	return zeroRest * took
+}
+
+// rest waits for d, unless a further file is asked for.
+func (l *Log) rest(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	case <-l.kick:
+		l.kick.Send()
+	}
 }
 
 // writeUnused writes into the file that was made ahead; false: an append or a truncation has taken it.

@@ -7,6 +7,7 @@
 //	                                             Run: next file ahead, checkpoint
 //	View, FileAt: leases on files                SetReadable ──▶ Readable ──▶ dispatch, readers
 //	Fetch, AwaitTurn: cold readers use the disk and the processors within bounds
+//	Background: checks, backups and indexes leave the disk to the flushes that sends wait for
 //	Truncate, Reset: marks closed with ErrTruncated, new ones made
 //	DropBefore: the oldest files removed, without a wait for their readers
 //	Overwrite: rotten bytes replaced in place, while the file has no readers

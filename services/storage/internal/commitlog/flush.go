@@ -34,6 +34,7 @@ func (l *Log) FlushNow(ctx context.Context) (int64, error) {
 	if err := cmp.Or(ctx.Err(), l.usable()); err != nil {
 		return 0, err
 	}
+	l.awaitedAt.Store(max(1, int64(time.Since(l.openedAt))))
 	err := l.flushAll(ctx)
 	return l.Flushed().Load(), err
 }
@@ -164,7 +165,7 @@ func (l *Log) runFlush(ctx context.Context) {
 				continue
 			}
 		}
-		if _, err := l.FlushNow(ctx); err != nil {
+		if l.usable() != nil || l.flushAll(ctx) != nil {
 			return
 		}
 	}

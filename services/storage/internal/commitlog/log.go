@@ -45,6 +45,10 @@ type Log struct {
 	fetches fetches
 	turns   *turns
 
+	openedAt     time.Time
+	awaitedAt    atomic.Int64 // time of the last FlushNow since openedAt, ns; 0: there was none
+	backgroundMu sync.Mutex   // one piece is read for Background at a time
+
 	speed diskSpeed
 	bound flushBound
 

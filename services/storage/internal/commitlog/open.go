@@ -59,7 +59,8 @@ func Open(fsys vfs.FS, root string, o Options) (l *Log, r *Recovery, err error) 
 	}
 	l.writer = &overwrite.Writer{FS: fsys, Root: root, Grace: o.Grace, Log: o.Log}
 	l.ahead.Store(o.Ahead)
-	l.bound.span, l.bound.at = o.MaxUnflushedTime, time.Now()
+	l.openedAt = time.Now()
+	l.bound.span, l.bound.at = o.MaxUnflushedTime, l.openedAt
 	if err := durable.MkdirAll(fsys, root); err != nil {
 		return nil, nil, fmt.Errorf("open log: %w", err)
 	}

@@ -93,8 +93,10 @@ type Options struct {
 	// OnSuspect is called where an index finds no record, and for a bad record at the end of the log. It must not block.
 	// May be nil.
 	OnSuspect func(offset int64)
-	Log       *slog.Logger // may be nil
-	Meter     metric.Meter // may be nil
+	// IndexLog is the log as the indexes read through it. If it is nil, they read as the dispatcher does.
+	IndexLog Viewer
+	Log      *slog.Logger // may be nil
+	Meter    metric.Meter // may be nil
 }
 
 // Dispatcher builds the queues and the indexes. Its methods may be called concurrently, CatchUp while Run runs too.
@@ -133,6 +135,9 @@ type Dispatcher struct {
 func New(o Options, log Log, queues Queues) (*Dispatcher, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "dispatch")
+	if o.IndexLog == nil {
+		o.IndexLog = log
+	}
 	m, err := newMetrics(o.Meter)
 	if err != nil {
 		return nil, err

@@ -271,7 +271,7 @@ func (f *Feed) align(ctx context.Context, stale bool, truncateAt, dropAt int64) 
 func (f *Feed) advance() (more bool, err error) {
 	to := f.d.Dispatched().Load()
 	if f.pos = max(f.pos, f.d.log.FirstOffset()); !f.uncommitted && f.pos < to {
-		next, err := Records{f.d.log, func() int64 { return to }, f.d.suspect}.Scan(f.pos, f.index.Add)
+		next, err := Records{f.d.o.IndexLog, func() int64 { return to }, f.d.suspect}.Scan(f.pos, f.index.Add)
 		if err != nil { // the log is losing one of its ends
 			return false, errTruncated.Wrap(err)
 		}

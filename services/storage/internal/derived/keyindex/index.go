@@ -26,6 +26,8 @@ type Options struct {
 	Layout Layout
 	// Reserve is the free space, bytes, below which the index takes no more of the disk.
 	Reserve int64
+	// SyncsInPieces says that sends wait for the same disk, so the slots are synced a few at a time.
+	SyncsInPieces bool
 	// Flushed gets the latest store time, ms, with which a durable file ends. May be nil.
 	Flushed func(storeTime int64)
 	Log     *slog.Logger // may be nil
@@ -287,7 +289,11 @@ func (x *Index) Flush() error {
 
 // writeNewest writes the slots, and then the header that counts the new entries.
 func (x *Index) writeNewest(h vfs.File) error {
-	if err := x.table.write(h); err != nil {
+	afterPiece := func() error { return nil }
+	if x.o.SyncsInPieces {
+		afterPiece = func() error { return x.sync(h) }
+	}
+	if err := x.table.write(h, afterPiece); err != nil {
 		return err
 	}
 	if err := x.sync(h); err != nil {

@@ -189,6 +189,33 @@ func TestDamageThatAStartSkipsIsRepairedAfterASearch(t *testing.T) {
 	sameAsNew(t, "resumed again", x, l)
 }
 
+func TestSlotsAreSyncedInPieces(t *testing.T) {
+	fsys, l := memfs.New(), newLog()
+	for i := range 3000 {
+		l.put(fmt.Sprintf("%08x", uint32(i)*2654435761), "", 1000)
+	}
+	var unsynced, most, slots int64
+	o := Options{Layout: Layout{Slots: 1 << 19, Entries: 4000}, SyncsInPieces: true}
+	fsys.SetHook(func(op memfs.Op) memfs.Action {
+		switch {
+		case filepath.Base(filepath.Dir(op.Name)) != dirName:
+		case op.Kind == memfs.KindWrite && op.Off < o.Layout.entryAt(0):
+			unsynced, slots = unsynced+op.N, slots+op.N
+		case op.Kind == memfs.KindSync:
+			most, unsynced = max(most, unsynced), 0
+		}
+		return memfs.Proceed
+	})
+	x, _ := build(t, fsys, "/", o, l)
+	if slots < 3*piecePages*pageSize || most > piecePages*pageSize {
+		t.Errorf("one sync has written %d of %d bytes of slots", most, slots)
+	}
+	atOnce, _ := build(t, memfs.New(), "/", Options{Layout: o.Layout}, l)
+	if !slices.EqualFunc(contents(t, x.folder), contents(t, atOnce.folder), bytes.Equal) {
+		t.Error("the files differ from those that were written at once")
+	}
+}
+
 func TestDropBefore(t *testing.T) {
 	l, fsys := newLog().fill("a", 30), memfs.New()
 	x, _ := build(t, fsys, "/", small, l)

@@ -9,7 +9,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-const pageSize = 4096
+const (
+	pageSize = 4096
+	// piecePages is how many pages of slots make one piece of a write.
+	piecePages = 128
+)
 
 // table is the slots of one file, in memory.
 type table struct {
@@ -38,21 +42,28 @@ func (t *table) push(f *file, pos int64) (prev int32) {
 	return prev
 }
 
-// write writes the pages that differ.
-func (t *table) write(f vfs.File) error {
-	for from := 0; from < len(t.dirty); from++ {
+// write writes the pages that differ, and calls afterPiece each time it has written piecePages of them.
+func (t *table) write(f vfs.File, afterPiece func() error) error {
+	for from, written := 0, 0; from < len(t.dirty); {
 		to := from
-		for to < len(t.dirty) && t.dirty[to] {
-			to++
+		for to < len(t.dirty) && t.dirty[to] && written < piecePages {
+			to, written = to+1, written+1
 		}
 		if to == from {
+			from++
 			continue
 		}
 		b := t.slots[from*pageSize : min(to*pageSize, len(t.slots))]
 		if _, err := f.WriteAt(b, headerSize+int64(from)*pageSize); err != nil {
 			return err
 		}
-		from = to
+		if from = to; written < piecePages {
+			continue
+		}
+		if err := afterPiece(); err != nil {
+			return err
+		}
+		written = 0
 	}
 	clear(t.dirty)
 	return nil

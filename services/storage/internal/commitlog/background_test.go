@@ -1,0 +1,132 @@
+package commitlog_test
+
+import (
+	"bytes"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+)
+
+// send appends a record, and returns how long its flush has taken.
+func (l *slowLog) send(size int) time.Duration {
+	began := time.Now()
+	testkit.Must(l.t, l.Flushed().Wait(l.t.Context(), put(l.t, l.Log, sized(0, size)).Next))
+	return time.Since(began)
+}
+
+// countZeros returns the bytes that are written by single writes from now on, as those of the zeros are.
+func (l *slowLog) countZeros() *atomic.Int64 {
+	zeros := new(atomic.Int64)
+	l.mem.SetHook(func(op memfs.Op) memfs.Action {
+		if op.Kind == memfs.KindWrite && filepath.Base(op.Name) != "checkpoint" {
+			zeros.Add(op.N)
+		}
+		return memfs.Proceed
+	})
+	return zeros
+}
+
+func TestZerosLeaveTheDiskToSends(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		l := openSlow(t, commitlog.Options{SyncFlush: true, Ahead: true})
+		zeros := l.countZeros()
+		run(t, l.Log)
+		delayed := 0
+		for range 200 {
+			if l.send(1000) > 5*time.Millisecond {
+				delayed++
+			}
+			testkit.Elapse(47 * time.Millisecond)
+		}
+		if delayed > 40 || zeros.Load() < 2<<20 {
+			t.Errorf("%d of 200 sends have waited for %d bytes of zeros", delayed, zeros.Load())
+		}
+		began, before := time.Now(), l.End()
+		l.saturate(5 * time.Second)
+		if share := float64(l.Flushed().Load()-before) / time.Since(began).Seconds() / diskRate; share < 0.85 {
+			t.Errorf("large sends get %.2f of the disk", share)
+		}
+	})
+}
+
+func TestZerosKeepAheadOfSmallSends(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		l := openSlow(t, commitlog.Options{SyncFlush: true, Ahead: true})
+		zeros := l.countZeros()
+		run(t, l.Log)
+		for l.End() < 8<<20 { // These sends take a fifth of the disk.
+			l.send(40_000)
+			testkit.Elapse(20 * time.Millisecond)
+		}
+		if filled := zeros.Load(); filled < 7<<20 {
+			t.Errorf("only %d bytes of the next file were filled for %d of the log", filled, l.End())
+		}
+	})
+}
+
+func TestARestOfTheZerosDoesNotDelayTheNextFile(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		fsys, o := memfs.New(), syncOptions()
+		o.FileSize, o.Ahead = 1<<20, true
+		l, _ := open(t, testkit.NewSlowDisk(fsys, 256<<10), o) // A piece of zeros takes a second.
+		stop := run(t, l)
+		put(t, l, sized(0, 1000))
+		testkit.Elapse(3 * time.Second)
+		put(t, l, sized(0, 1<<20-500))
+		testkit.Elapse(0)
+		if _, err := fsys.Stat(filepath.Join(root, "commitlog", mappedfile.Name(2<<20))); err != nil {
+			t.Errorf("the third file was not made ahead: %v", err)
+		}
+		testkit.Must(t, stop())
+		closeLog(t, l, true)
+	})
+}
+
+func TestBackgroundReadersAskTheDiskForLittleWhileSendsWaitForIt(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		disk, o := &testkit.ColdDisk{FS: memfs.New(), Name: filepath.Join(root, "commitlog.new")}, options()
+		o.FileSize = 16 << 20
+		l, _ := open(t, disk, o)
+		defer closeLog(t, l, true)
+		var want []byte
+		for i := range 12 {
+			rec := sized(i, 1<<20)
+			put(t, l, rec)
+			want = append(want, rec...)
+		}
+		// mostAtOnce reads 4 MiB, and returns the most bytes that were requested between two waits.
+		mostAtOnce := func(from int64) (most int64) {
+			disk.Counts()
+			disk.Waits = func() { most = max(most, disk.Counts().Bytes) }
+			for at := from; at < from+4<<20; at += 1 << 20 {
+				b, release, err := commitlog.Background{Log: l}.View(at, 1<<20)
+				if err != nil || !bytes.Equal(b, want[at:at+1<<20]) {
+					t.Fatalf("wrong bytes at %d: %v", at, err)
+				}
+				release()
+			}
+			return max(most, disk.Counts().Bytes)
+		}
+		flushNow(t, l)
+		if most := mostAtOnce(0); most != 256<<10 {
+			t.Errorf("beside sends, %d bytes were requested at once", most)
+		}
+		put(t, l, sized(0, 1000)) // It waits for a flush from now on.
+		disk.Waits = func() { testkit.Elapse(10 * time.Millisecond) }
+		began := time.Now()
+		_, release, _ := commitlog.Background{Log: l}.View(4<<20, 1<<20)
+		if release(); time.Since(began) != 80*time.Millisecond {
+			t.Errorf("four pieces of 10 ms have taken %v beside a flush", time.Since(began))
+		}
+		testkit.Elapse(10 * time.Second)
+		if most := mostAtOnce(6 << 20); most <= 1<<20 {
+			t.Errorf("without sends, only %d bytes were requested at once", most)
+		}
+	})
+}
