@@ -45,6 +45,9 @@ func (l *Log) flushAll(ctx context.Context) error {
 	want := l.end
 	l.mu.Unlock()
 	for {
+		if !l.closed.Load() {
+			l.yield.wait(ctx)
+		}
 		if err := l.flushMu.Acquire(ctx); err != nil {
 			return err
 		}

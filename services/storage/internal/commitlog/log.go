@@ -51,6 +51,7 @@ type Log struct {
 
 	speed diskSpeed
 	bound flushBound
+	yield diskYield
 
 	flushMu syncx.Lock // one piece of a flush, or one truncation, at a time
 	kept    *Kept      // by Rollback, for the truncation that follows; guarded by flushMu

@@ -41,8 +41,10 @@ func (l *Log) Rollback(to, epoch, keep int64) (Kept, error) {
 	if err := truncation.CheckRollbackLimit(l.fsys, l.root, k, keep); err != nil {
 		return Kept{}, err
 	}
-	if err := l.flush(); err != nil {
-		return Kept{}, err
+	if l.unflushedTail(to, end) == nil { // Otherwise the whole range is copied, and no file is moved.
+		if err := l.flush(); err != nil {
+			return Kept{}, err
+		}
 	}
 	if err := truncation.SavePartialFile(l.fsys, l.root, l.queue, k); err != nil {
 		return Kept{}, err

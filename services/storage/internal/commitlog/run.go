@@ -57,8 +57,5 @@ func (l *Log) saveCheckpoint() error {
 	began := time.Now()
 	err := l.cp.Write()
 	l.speed.syncedLittle(time.Since(began))
-	if err != nil && !vfs.IsScarce(err) {
-		return l.fail(err)
-	}
-	return err
+	return l.failUnlessScarce(err)
 }

@@ -16,7 +16,8 @@ const retryTruncating = 10 * time.Millisecond
 
 // Truncate makes to the end of the log: entire files after it go (into the rollback folder when Rollback was called for
 // this truncation), the rest of its file becomes zeros. When it returns, that is durable and the marks are new ones; a crash
-// before leaves the old log or the truncated one. Errors before anything is truncated: ErrOutOfRange, ErrNotKept, vfs.ErrNoSpace, and
+// before leaves the old log or the truncated one, and of bytes that were not flushed any beginning. What stays may
+// still wait for its flush. Errors before anything is truncated: ErrOutOfRange, ErrNotKept, vfs.ErrNoSpace, and
 // mappedfile.ErrBusy when a reader kept its view for too long. Any other ends the log, see Err.
 func (l *Log) Truncate(to int64) error {
 	l.lockFlush()
@@ -79,6 +80,9 @@ func (l *Log) truncate(c truncation.Op) error {
 		}
 		c.RollbackDir, c.SaveFrom, l.kept = k.Name, k.From, nil // should this truncation not come about, the next one keeps anew
 	}
+	if f := l.unflushedTail(c.NewEnd, c.OldEnd); f != nil && !c.EmptiesLog {
+		return l.truncateUnflushed(f, c)
+	}
 	l.makeMu.Lock()
 	defer l.makeMu.Unlock()
 	if !c.EmptiesLog { // what stays counts as flushed
@@ -101,11 +105,16 @@ func (l *Log) truncate(c truncation.Op) error {
 	if err := l.carryOut(c); err != nil {
 		return l.fail(err)
 	}
-	l.writeLimit = c.NewEnd + writeLimitStep
-	l.own.Store(min(l.own.Load(), c.NewEnd))
-	l.end, l.tail, l.lastStamp, l.made = c.NewEnd, nil, 0, -1
-	l.stops, l.lastStop = l.stops[:l.firstStopFrom(c.NewEnd)], c.NewEnd
+	l.writeLimit, l.tail, l.made = c.NewEnd+writeLimitStep, nil, -1
+	l.endAt(c.NewEnd)
 	return nil
+}
+
+// endAt makes appends go on at the offset to which the log was truncated. mu is held.
+func (l *Log) endAt(end int64) {
+	l.own.Store(min(l.own.Load(), end))
+	l.end, l.lastStamp = end, 0
+	l.stops, l.lastStop = l.stops[:l.firstStopFrom(end)], end
 }
 
 // drain waits for the readers of all files that the truncation touches.
@@ -131,7 +140,10 @@ func (l *Log) admit() {
 
 // announce writes the truncation down. A full disk is survived: the note is surely not there.
 func (l *Log) announce(c truncation.Op) error {
-	err := truncation.WriteIntent(l.fsys, l.root, c)
+	return l.failUnlessScarce(truncation.WriteIntent(l.fsys, l.root, c))
+}
+
+func (l *Log) failUnlessScarce(err error) error {
 	if err != nil && !vfs.IsScarce(err) {
 		return l.fail(err)
 	}
@@ -165,6 +177,13 @@ func (l *Log) carryOut(c truncation.Op) error {
 
 // lowerCheckpoint takes back what the checkpoint says about bytes that go.
 func (l *Log) lowerCheckpoint(c truncation.Op) {
+	l.lowerDerived(c)
+	l.cp.SetFlushed(c.NewEnd, 0)
+	l.cp.SetWriteLimit(c.NewEnd + writeLimitStep)
+}
+
+// lowerDerived takes back what the checkpoint says about the readers and the queues of bytes that go.
+func (l *Log) lowerDerived(c truncation.Op) {
 	readable := min(l.cp.Get(checkpoint.Confirm), c.NewEnd)
 	if f := l.queue.Find(c.NewEnd - 1); f != nil && !c.EmptiesLog { // what comes next may be older than what goes
 		first, _ := recovery.FirstStamp(f)
@@ -177,6 +196,4 @@ func (l *Log) lowerCheckpoint(c truncation.Op) {
 		}
 	}
 	l.cp.Set(checkpoint.Confirm, readable)
-	l.cp.SetFlushed(c.NewEnd, 0)
-	l.cp.SetWriteLimit(c.NewEnd + writeLimitStep)
 }

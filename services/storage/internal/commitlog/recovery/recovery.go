@@ -159,7 +159,7 @@ func (w *walk) skip(bad error) bool {
 		i++
 		next, ok = firstValid(w.files[i])
 	}
-	if !ok {
+	if !ok || next > w.holesFrom && Unfinished(f, w.End) > w.holesFrom { // A slave's flush may end within a record.
 		return false
 	}
 	if bad != nil || f.End()-w.End >= record.BlankSize || next != f.End() {
