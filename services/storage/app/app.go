@@ -155,29 +155,6 @@ func (a *app) logIdentity() {
 		slog.String("debug_listen", c.Telemetry.DebugListen), slog.Any("peers", c.HA.Peers), slog.String("master", c.Master.Address))
 }
 
-// lastWait is how long a stop waits for slaves to confirm what was put.
-const lastWait = time.Second
-
-// drainPuts ends the puts before the links end that they wait for. It stops first: with ha.failover a master hands
-// over; then no put is taken any more, the slaves in sync get a moment to confirm the last ones, and what still waits
-// gets its status.
-func (a *app) drainPuts(ctx context.Context) error {
-	<-ctx.Done()
-	now := time.Now()
-	a.stopped.Store(&now)
-	handOver, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.env.ActorBudget()/2)
-	defer cancel()
-	a.role.PrepareStop(handOver)
-	a.store.Stop()
-	if k := min(a.confirming().InSync(), a.cfg.HA.Required); k > 0 {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(lastWait, a.env.StopTimeLeft()/3))
-		defer cancel()
-		_ = a.confirming().Acked(k).Wait(ctx, a.log.End()) // or the time is over, or this is no master
-	}
-	a.master.Shut(store.ErrStopping)
-	return nil
-}
-
 func (a *app) openLog() error {
 	c := a.cfg
 	err := cmp.Or(checkFolder(a.fs, "storePathRootDir", c.StorePathRootDir), a.checkParents())

@@ -265,7 +265,7 @@ func (w disabledRules) decideCandidateStep(s LeadFacts) LeadDecision {
 	if from != None && w.enabled(ruleCopy) {
 		return LeadDecision{Action: LeadCopy, CopyFromPeer: from}
 	}
-	return s.leadNowDecision(true)
+	return w.leadNowDecision(s, true)
 }
 
 // PromiseTimeout is how long a candidate waits for promises: RoundTimeout, and more after a loss, as disks may be slow.

@@ -82,6 +82,8 @@ type LeadDecision struct {
 	Reason, Remedy string
 	// With LeadNow, these say that the log has every confirmed message, and that the witness has voted.
 	HasAllConfirmed, ElectedByWitness bool
+	// FlushesFirst says, with LeadNow, that the whole log must be durable before the epoch begins.
+	FlushesFirst bool
 }
 
 // DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. A
@@ -116,15 +118,15 @@ func (w disabledRules) decideLead(s LeadFacts) LeadDecision {
 		return d
 	}
 	if s.ProposedEpoch.Number > 0 {
-		return s.leadNowDecision(2*s.countParticipants() > s.NumNodes)
+		return w.leadNowDecision(s, 2*s.countParticipants() > s.NumNodes)
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
 }
 
-func (s LeadFacts) leadNowDecision(elected bool) LeadDecision {
+func (w disabledRules) leadNowDecision(s LeadFacts, elected bool) LeadDecision {
 	return LeadDecision{
 		Action: LeadNow, Epoch: s.ProposedEpoch, GroupAcks: s.newRequiredAcks(), HasMajority: elected,
-		HasAllConfirmed: s.hasAllConfirmed(), ElectedByWitness: s.WitnessElects,
+		HasAllConfirmed: s.hasAllConfirmed(), ElectedByWitness: s.WitnessElects, FlushesFirst: w.mustFlushFirst(s),
 	}
 }
 

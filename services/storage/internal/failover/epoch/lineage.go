@@ -181,19 +181,23 @@ func CanSkipSave(saved, next Lineage) bool {
 	return reflect.DeepEqual(saved, next)
 }
 
-// AfterEpochStart returns the lineage of a node that begins the epoch of d, a LeadNow, at the end of its log.
-func AfterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
-	return disabledRules(0).afterEpochStart(l, end, d, r)
+// AfterEpochStart returns the lineage of a node that begins the epoch of d, a LeadNow, at the end of its log. That
+// log is durable up to flushed.
+func AfterEpochStart(l Lineage, end, flushed int64, d LeadDecision, r Role) Lineage {
+	return disabledRules(0).afterEpochStart(l, end, flushed, d, r)
 }
 
-func (w disabledRules) afterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
+func (w disabledRules) afterEpochStart(l Lineage, end, flushed int64, d LeadDecision, r Role) Lineage {
 	p := d.Epoch
 	l.GroupAcks, l.EpochHasMajority = d.GroupAcks, d.HasMajority
 	l.Role, l.WasWritable = r, true
 	l.Epochs = w.appendEpoch(l.Epochs, end, p)
 	l.Promised, l.CandidateEpoch = p, epochs.Key{}
 	l.LacksHistory, l.Unclean = false, false
-	l.DurableEnd = end
+	l.DurableEnd = flushed
+	if !w.enabled(ruleOnlyFlushed) {
+		l.DurableEnd = end
+	}
 	return l
 }
 

@@ -77,7 +77,7 @@ func TestWhatANewMasterGoesBy(t *testing.T) {
 		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, GavePromise: true}}
 		tc.s.Peers[1].GroupAcks = RequiredAcks{4, 4, 0}
 		d := DecideLead(tc.s)
-		if l := AfterEpochStart(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.GroupAcks != tc.want {
+		if l := AfterEpochStart(tc.s.Lineage, 0, 0, d, RoleSyncMaster); d.Action != LeadNow || l.GroupAcks != tc.want {
 			t.Errorf("%+v: %+v saves %v", tc.s, d, l.GroupAcks)
 		}
 	}

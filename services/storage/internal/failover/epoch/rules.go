@@ -28,6 +28,8 @@ const (
 	ruleEverywhere                   // a higher ha.required counts only when all nodes have the earlier messages
 	ruleMaxFirst                     // all nodes learn of a higher ha.required before a quorum relies on it
 	ruleElected                      // of two epochs with one number, nodes follow the one that a majority has promised
+	ruleFlushFirst                   // a master that counts as complete after a loss of power flushes its log before its epoch
+	ruleOnlyFlushed                  // a new epoch records only the flushed part of the log as durable
 
 	// Rules of automatic failover. Without most of them no data is lost, but a master is replaced needlessly or late.
 

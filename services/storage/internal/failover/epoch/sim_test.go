@@ -324,12 +324,11 @@ func (s *simState) round(m int, st LeadFacts, p epochs.Key, mask, half int) (Lea
 
 func (s *simState) leadNow(m int, d LeadDecision) {
 	n := &s.n[m]
-	if n.sync {
+	if d.FlushesFirst {
 		n.synced = n.end
 	}
 	s.newLog = s.newLog || len(n.lin.Epochs) == 0
-	n.lin = s.w.afterEpochStart(n.lin, n.end, d, RoleSyncMaster)
-	n.lin.DurableEnd = n.synced
+	n.lin = s.w.afterEpochStart(n.lin, n.end, n.synced, d, RoleSyncMaster)
 	if s.w.enabled(ruleDropLinks) {
 		s.dropSlaves(m)
 	}

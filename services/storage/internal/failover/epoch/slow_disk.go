@@ -11,7 +11,7 @@ import (
 // failing every attempt.
 
 const (
-	// savesPerStep is how many disk writes a step may need, as a node may first end a candidacy or flush its log.
+	// savesPerStep is how many disk writes a step may need, as a node may first end a candidacy or truncate its log.
 	savesPerStep = 3
 	// slowSaveTimeouts is for how many timeouts a slow save is remembered.
 	slowSaveTimeouts = 20

@@ -24,6 +24,7 @@ const (
 //
 //	wait                    Nothing happens while the ticks pass.
 //	await                   Time passes until a node is a candidate, and then for A more steps (less than a tick).
+//	await-epoch             Time passes until a new epoch has begun, and then for A more steps.
 //	measure                 The measurement of the longest gap between confirmed puts begins again.
 //	burst                   N takes A puts at once.
 //	start, kill, restart    N starts, is killed, or is killed and starts again.
@@ -31,6 +32,7 @@ const (
 //	power, shorten, wipe    N loses its unflushed records, its last record, or its whole disk.
 //	pause, suspend, resume  N freezes while its clock runs, freezes together with its clock, or continues.
 //	full, stall, free       The disk of N becomes full, hangs, or works again.
+//	backlog                 From now on, the disk of N flushes only what a rule demands, and that slowly.
 //	mute, deafen, part      Messages of N are lost to, from, or both to and from the nodes in the bit mask A.
 //	reject                  Like "part", but both sides take each other for dead at once, as behind a firewall.
 //	isolate, heal           N loses all its links to other nodes, or gets them back.
@@ -83,6 +85,7 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 	"full":    func(n *timedNode, _ int) { n.full = true },
 	"stall":   func(n *timedNode, _ int) { n.stalled = true },
 	"free":    func(n *timedNode, _ int) { n.full, n.stalled = false, false },
+	"backlog": func(n *timedNode, _ int) { n.backlogged = true },
 	"mute":    func(n *timedNode, to int) { n.block(nodeSet(to), 0) },
 	"deafen":  func(n *timedNode, from int) { n.block(0, nodeSet(from)) },
 	"part":    func(n *timedNode, from int) { n.block(nodeSet(from), nodeSet(from)) },
@@ -118,9 +121,10 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 			n.promote()
 		}
 	},
-	"configure": func(n *timedNode, kill int) { n.configure(n.w.after, kill%2 == 0) },
-	"revert":    func(n *timedNode, kill int) { n.configure(n.w.before, kill%2 == 0) },
-	"await":     func(n *timedNode, steps int) { n.w.awaitCandidate(steps) },
+	"configure":   func(n *timedNode, kill int) { n.configure(n.w.after, kill%2 == 0) },
+	"revert":      func(n *timedNode, kill int) { n.configure(n.w.before, kill%2 == 0) },
+	"await-epoch": func(n *timedNode, steps int) { n.w.awaitEpoch(steps) },
+	"await":       func(n *timedNode, steps int) { n.w.awaitCandidate(steps) },
 }
 
 func (n *timedNode) burst(puts int) {
@@ -136,6 +140,14 @@ func (w *world) awaitCandidate(steps int) {
 		w.runSteps(1)
 	}
 	w.runSteps(steps % tickSteps)
+}
+
+// awaitEpoch lets time pass until some steps into a new epoch.
+func (w *world) awaitEpoch(steps int) {
+	for k, was := 0, w.newest; k < 3*timeoutSteps && w.newest == was; k++ {
+		w.runSteps(1)
+	}
+	w.runSteps(steps)
 }
 
 // block sets to which nodes and from which ones no message passes.

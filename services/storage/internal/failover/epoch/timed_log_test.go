@@ -97,6 +97,9 @@ func (n *timedNode) truncate(p FollowPlan) {
 
 // loseFrom is the end of the machine, which loses the records from an index on.
 func (n *timedNode) loseFrom(at int) {
+	if n.writable && at < n.begun && !n.wiping {
+		n.note("falls short of its epoch")
+	}
 	n.stop(false)
 	for _, id := range n.log[at:] {
 		if r := &n.w.records[id]; r.epoch == 0 || r.required > 0 || at == 0 && n.wiping {
@@ -107,10 +110,15 @@ func (n *timedNode) loseFrom(at int) {
 	n.boots++
 }
 
+// endsFlush reports whether a flush that puts wait for ends in this step.
+func (n *timedNode) endsFlush() bool {
+	return !n.stalled && (!n.backlogged || n.w.step%(2*tickSteps) == 0)
+}
+
 // replicate is one step of the log: a flush, and puts or the stream from the upstream.
 func (n *timedNode) replicate() {
 	w := n.w
-	if n.synced < len(n.log) && !n.stalled && (w.syncFlush.has(n.id) || w.chance(5)) {
+	if n.synced < len(n.log) && n.endsFlush() && (w.syncFlush.has(n.id) || !n.backlogged && w.chance(5)) {
 		n.synced = len(n.log)
 	}
 	if n.writable {

@@ -32,6 +32,7 @@ type timedNode struct {
 	moves         int // to another address, which its peers learn when they start
 	clean         bool
 	full, stalled bool // a full disk takes no append, a stalled one no lineage either
+	backlogged    bool // its disk flushes only what a rule demands
 	sync          timedSync
 	wiping        bool
 	cutOff        bool // from the witnesses
@@ -410,8 +411,13 @@ func (n *timedNode) lose() {
 
 func (n *timedNode) beginEpoch(d LeadDecision) {
 	n.checkSuccession(d)
-	n.lin, n.synced = n.w.rules.afterEpochStart(n.lin, n.end(), d, RoleSyncMaster), len(n.log)
-	n.flushFirst(d.ElectedByWitness)
+	if d.FlushesFirst {
+		n.synced = len(n.log)
+	} else if n.synced < len(n.log) {
+		n.note("unflushed epoch")
+	}
+	n.lin = n.w.rules.afterEpochStart(n.lin, n.end(), int64(n.synced)*recordBytes, d, RoleSyncMaster)
+	n.lin.SyncFlush = d.ElectedByWitness && n.w.rules.enabled(ruleFlushAlone) || n.w.syncFlush.has(n.id)
 	n.acceptWrites()
 	n.note("epoch")
 	n.w.epochBegins(n)

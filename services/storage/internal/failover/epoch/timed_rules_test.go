@@ -55,7 +55,7 @@ func TestTimedWalksFindMissingRules(t *testing.T) {
 		{"SAMENUMBER", ruleElected, "P5", 236},
 		{"COMPLETE", ruleComplete, "P2", 407},
 		{"EMPTY", ruleEmpty, "P2", 1712},
-		{"REACHED", ruleReached, "P2", 73},
+		{"REACHED", ruleReached, "P2", 1172},
 		{"LEAST", ruleMinAcks, "P2", 559},
 		{"PROMISE", rulePromise, "P7", 3},
 		{"PREVOTE and STICKY", rulePrevote | ruleSticky, "P9", 2191},

@@ -23,6 +23,7 @@ import (
 //	P8  while a quorum of complete nodes is connected a put is confirmed soon, whatever the other nodes do
 //	P9  no election replaces a master that has served its slaves for longer than the timeout
 //	P10 a log that Succeeds calls complete has all that was readable in the epoch before, however many copies are lost
+//	P11 a loss of power takes nothing that the lineage calls durable
 
 // Time passes in steps. A tick is the interval of the heartbeats.
 const (

@@ -179,7 +179,7 @@ func (n *timedNode) confirmedInPair() int {
 	if acked >= n.begun {
 		n.ackedUpTo = max(n.ackedUpTo, acked)
 	}
-	if !n.stalled {
+	if n.endsFlush() {
 		n.flushFirst(n.e.IsSolo(n.self()))
 	}
 	if !n.e.IsSolo(n.self()) {
@@ -190,7 +190,7 @@ func (n *timedNode) confirmedInPair() int {
 	}
 	upTo := len(n.log)
 	if n.w.rules.enabled(ruleFlushAlone) {
-		if !n.stalled {
+		if n.endsFlush() {
 			n.synced = len(n.log)
 		}
 		upTo = n.synced

@@ -30,6 +30,7 @@ type cluster struct {
 	masters   []int64
 
 	lossWarnings atomic.Int64 // how often the nodes have logged "master lost"
+	stopWarnings atomic.Int64 // how often they have warned of a stop without a successor
 }
 
 // proc is what others reach of a running node.
@@ -69,6 +70,9 @@ type logWriter struct{ c *cluster }
 func (w logWriter) Write(b []byte) (int, error) {
 	if bytes.Contains(b, []byte(`msg="master lost"`)) {
 		w.c.lossWarnings.Add(1)
+	}
+	if bytes.Contains(b, []byte(`level=WARN msg="stops without a successor"`)) {
+		w.c.stopWarnings.Add(1)
 	}
 	w.c.t.Logf("%s", b)
 	return len(b), nil

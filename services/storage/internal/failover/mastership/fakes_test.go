@@ -35,6 +35,8 @@ type memLog struct {
 	step                       func(name string) error
 	full, stalled              atomic.Bool
 	steps                      []string
+	yields                     atomic.Int64
+	flushTakes                 atomic.Int64 // a duration
 }
 
 func newLog(first int64, data string) *memLog {
@@ -143,7 +145,15 @@ func (l *memLog) CompleteEnd() (int64, error) {
 	return l.first + int64(n), nil
 }
 
-func (l *memLog) FlushNow(context.Context) (int64, error) {
+func (l *memLog) FlushNow(ctx context.Context) (int64, error) {
+	if takes := time.Duration(l.flushTakes.Load()); takes > 0 {
+		began := time.Now()
+		done := backoff.Sleep(ctx, takes)
+		l.flushTakes.Store(int64(max(0, takes-time.Since(began))))
+		if !done {
+			return 0, ctx.Err()
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.do("flush"); err != nil {
@@ -152,6 +162,8 @@ func (l *memLog) FlushNow(context.Context) (int64, error) {
 	l.flushed.Advance(l.end())
 	return l.end(), nil
 }
+
+func (l *memLog) YieldDisk() { l.yields.Add(1) }
 
 func (l *memLog) MarkComplete() error {
 	l.mu.Lock()

@@ -1,7 +1,10 @@
 package mastership
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -14,8 +17,11 @@ import (
 )
 
 const (
-	// handOverWait is how long a master waits for a successor before it stops or is demoted without one.
+	// handOverWait is how long a master that goes on running waits for a successor. One that stops waits as long for
+	// each of several.
 	handOverWait = 5 * time.Second
+	// handOverPause is how long a master that stops waits before it asks its slaves again.
+	handOverPause = 250 * time.Millisecond
 	// announceWait is how long a node that stops tries to announce that to a silent peer.
 	announceWait = 250 * time.Millisecond
 	// coordinatorWait is how long after its start an epoch's handover waits for the coordinator of consumer groups.
@@ -30,12 +36,46 @@ var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", 
 // ends. Without ha.failover it changes nothing.
 func (m *Manager) PrepareStop(ctx context.Context) {
 	m.updateState(func(s *State) { s.stopping = true })
-	m.handOver(ctx)
+	if m.opts.AutoFailover {
+		m.handOverToStop(ctx)
+	}
 	if m.opts.Pair != nil {
 		m.awaitMasterGoesSolo(ctx)
 	}
 	if m.opts.AutoFailover {
 		m.announceStop(ctx)
+	}
+}
+
+// handOverToStop asks the slaves again and again, for as long as ctx lasts and one of them may take over. The master
+// takes puts meanwhile. If it remains the master, it logs why.
+func (m *Manager) handOverToStop(ctx context.Context) {
+	var failure error
+	successors := m.findSuccessors(ctx)
+	if len(successors) > 0 {
+		m.awaitGroupCoordinator(ctx)
+	}
+	for len(successors) > 0 && m.State().isCurrentMaster {
+		each := handOverWait
+		if len(successors) == 1 { // No other slave waits for its turn.
+			each = time.Hour
+		}
+		if _, failure = m.askSuccessors(ctx, successors, each); failure == nil {
+			return
+		}
+		if !backoff.Sleep(ctx, handOverPause) {
+			break
+		}
+		successors = m.findSuccessors(ctx)
+	}
+	switch r, _ := m.Readiness(); {
+	case !m.State().isCurrentMaster:
+	case len(successors) > 0:
+		m.slog.Warn("stops without a successor", "error", failure,
+			"remedy", "look at the slaves' logs; if they were only slow, raise shutdownTimeout")
+	default: // This is normal when the whole group stops.
+		m.slog.Info("stops without a successor", "reason", cmp.Or(r.NotReadyReason, epoch.ReasonNoTables),
+			"remedy", r.NotReadyRemedy)
 	}
 }
 
@@ -48,7 +88,7 @@ func (m *Manager) runConfigSyncHandovers(ctx context.Context) {
 			continue
 		}
 		m.slog.Warn("hands over, as the config sync node beside this master does not lead")
-		m.askSuccessors(ctx, successors)
+		m.askSuccessorsOnce(ctx, successors)
 		m.withElector((*epoch.Elector).OnHandoverAttempt)
 	}
 }
@@ -59,7 +99,7 @@ func (m *Manager) handOver(ctx context.Context) string {
 	if len(successors) > 0 {
 		m.awaitGroupCoordinator(ctx)
 	}
-	return m.askSuccessors(ctx, successors)
+	return m.askSuccessorsOnce(ctx, successors)
 }
 
 // findSuccessors returns the slaves that may take over. In the first moments of an epoch, the slaves may not have
@@ -106,30 +146,43 @@ func (m *Manager) awaitGroupCoordinator(ctx context.Context) {
 	m.opts.AwaitCoordinator(ctx, st.Lineage.Epochs.Last().Epoch)
 }
 
-// askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
-func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
+// askSuccessorsOnce returns the address of the slave that has taken over within handOverWait, or "".
+func (m *Manager) askSuccessorsOnce(ctx context.Context, successors []int) string {
 	if len(successors) == 0 || !m.State().isCurrentMaster {
 		return ""
 	}
-	ctx, span := tracing.StartEvent(ctx, m.opts.Tracer, "hand over", trace.WithAttributes(m.opts.nodeAttribute()))
-	defer span.End()
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
+	addr, err := m.askSuccessors(ctx, successors, handOverWait)
+	if err != nil {
+		m.slog.Warn("not handed over", "error", err)
+	}
+	return addr
+}
+
+// askSuccessors asks one slave after the other to take over, and gives each that much time. It returns the address of
+// the one that did, or else the errors of all.
+func (m *Manager) askSuccessors(ctx context.Context, successors []int, each time.Duration) (string, error) {
+	ctx, span := tracing.StartEvent(ctx, m.opts.Tracer, "hand over", trace.WithAttributes(m.opts.nodeAttribute()))
+	defer span.End()
 	begun := time.Now()
+	var failures []error
 	for _, peer := range successors {
+		addr := m.opts.Peers[peer]
+		call, cancel := context.WithTimeout(ctx, each)
+		number, err := m.peers.TakeOver(call, addr, m.drainRequest())
+		cancel()
+		if err == nil {
+			m.slog.Info("handed over", "to", addr, "epoch", number, "took", time.Since(begun))
+			return addr, nil
+		}
+		failures = append(failures, fmt.Errorf("%s: %w", addr, err))
 		if !m.State().isCurrentMaster || ctx.Err() != nil {
 			break
 		}
-		addr := m.opts.Peers[peer]
-		number, err := m.peers.TakeOver(ctx, addr, m.drainRequest())
-		if err == nil {
-			m.slog.Info("handed over", "to", addr, "epoch", number, "took", time.Since(begun))
-			return addr
-		}
-		m.slog.Warn("not handed over", "to", addr, "error", err)
 	}
 	tracing.Fail(span, ErrNotTakenOver.Reason, "no slave has taken over")
-	return ""
+	return "", errors.Join(failures...)
 }
 
 // OnTakeOver makes this slave master in place of the caller, and returns the number of the new epoch.
@@ -146,7 +199,7 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 		return 0, ErrNotTakenOver
 	}
 	up := m.State().Upstream
-	release, err := m.drainAndCatchUp(ctx, up.Address, up.End)
+	release, err := m.drainAndCatchUp(ctx, up.Address, up.End, m.successorWaitsForFlush())
 	if err != nil {
 		return 0, err
 	}

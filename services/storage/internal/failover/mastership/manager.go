@@ -202,6 +202,9 @@ func (m *Manager) saveBootLineage(next epoch.Lineage) error {
 func (m *Manager) saveLineage(next epoch.Lineage) error {
 	next.DurableEnd = max(next.DurableEnd, m.log.Flushed().Load())
 	next.Cluster, next.BrokerName, next.FileSize = m.opts.Cluster, m.opts.BrokerName, m.log.FileSize()
+	if next.CandidateEpoch != m.lineage.CandidateEpoch || next.Promised != m.lineage.Promised {
+		m.yieldDisk()
+	}
 	begun := time.Now()
 	if err := m.stateFiles.WriteLineage(next); err != nil {
 		return err
@@ -209,6 +212,19 @@ func (m *Manager) saveLineage(next epoch.Lineage) error {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObserveSaveTime(s, s.Now.Sub(begun)) })
 	m.setLineage(next)
 	return nil
+}
+
+// yieldDisk frees the disk for the saves of a change of the master, unless that change will wait for the flush.
+func (m *Manager) yieldDisk() {
+	if !m.successorWaitsForFlush() {
+		m.log.YieldDisk()
+	}
+}
+
+// successorWaitsForFlush reports whether a new master of this group usually confirms no put before its log is flushed.
+// That holds for an async master, and in a pair, whose new master is mostly alone.
+func (m *Manager) successorWaitsForFlush() bool {
+	return m.opts.Pair != nil || m.opts.MasterRole != epoch.RoleSyncMaster
 }
 
 // setLineage makes next current. A master that becomes a slave refuses puts from the same moment on: setWritable comes

@@ -21,6 +21,8 @@ type Log interface {
 	// Ready returns an error while a truncation is unfinished. Nothing may be appended until then.
 	Ready() error
 	FlushNow(ctx context.Context) (int64, error)
+	// YieldDisk has a long flush pause for a moment, so that small saves do not wait behind it.
+	YieldDisk()
 	// MarkComplete records that the log has regained what it lost in a crash of the machine.
 	MarkComplete() error
 	// CompleteEnd returns the end of the last complete record.

@@ -2,6 +2,7 @@ package mastership
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -94,7 +95,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 	}
 	planned := false
 	if addr := r.MasterAddress(); addr != "" && !s.Lineage.Role.IsMaster() {
-		release, err := m.drainAndCatchUp(ctx, addr, r.MasterLogEnd())
+		release, err := m.drainAndCatchUp(ctx, addr, r.MasterLogEnd(), force || m.successorWaitsForFlush())
 		switch {
 		case err == nil:
 			planned = true
@@ -135,15 +136,20 @@ func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadF
 }
 
 // drainAndCatchUp has the writable master at addr hold its puts back and waits until this node has all of its log.
-func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error) {
+// flushesAhead is for a caller whose first puts will wait for the flush.
+func (m *Manager) drainAndCatchUp(
+	ctx context.Context, addr string, end int64, flushesAhead bool,
+) (release func(), err error) {
 	_, span := m.opts.startStepSpan(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
 	ctx = tracing.Untraced(ctx) // The call Drain ends by its cancellation, which would look like a failure.
 	if err := m.waitCaughtUp(ctx, end, catchUpWait); err != nil {
 		return nil, err
 	}
-	if _, err := m.log.FlushNow(ctx); err != nil { // leaves less to flush while puts are held
-		return nil, err
+	if flushesAhead {
+		if err := m.flushAhead(ctx); err != nil {
+			return nil, err
+		}
 	}
 	end, release, err = m.requestDrain(ctx, addr)
 	if err != nil {
@@ -154,6 +160,20 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 		return nil, err
 	}
 	return release, nil
+}
+
+// flushAhead flushes while the old master still takes puts, so that less is left when they wait. It leaves half of the
+// caller's time to the handover, which is safe without it.
+func (m *Manager) flushAhead(ctx context.Context) error {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	if _, err := m.log.FlushNow(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return nil
 }
 
 // requestDrain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a

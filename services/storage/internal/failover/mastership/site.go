@@ -52,7 +52,7 @@ type localNode interface {
 	State() State
 	updateState(func(*State))
 	callActor(context.Context, actorMessage) error
-	drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error)
+	drainAndCatchUp(ctx context.Context, addr string, end int64, flushesAhead bool) (release func(), err error)
 	runPromotion(ctx context.Context, s epoch.LeadFacts, r pollResult, planned bool) error
 
 	// The caller holds the lock.

@@ -295,7 +295,7 @@ func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r p
 
 // takeOverFrom is the part of a switch during which sends wait.
 func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source epoch.PeerState) error {
-	release, err := c.node.drainAndCatchUp(ctx, addr, source.End)
+	release, err := c.node.drainAndCatchUp(ctx, addr, source.End, true)
 	if err != nil {
 		return siteRefusal(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
 	}

@@ -129,7 +129,8 @@ func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
 		err = m.log.Truncate(complete)
 		w.end = complete
 	}
-	if err == nil {
+	// The other site of a standby takes part in no quorum here.
+	if st := m.State(); err == nil && (w.decision.FlushesFirst || st.site.IsNewerThanLog(st.Lineage.Epochs)) {
 		_, err = m.log.FlushNow(ctx)
 	}
 	if err == nil {
@@ -198,7 +199,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 			return err
 		}
 		m.dropFollowers(ErrNewEpoch)
-		next = epoch.AfterEpochStart(m.lineage, end, d, m.opts.MasterRole)
+		next = epoch.AfterEpochStart(m.lineage, end, m.log.Flushed().Load(), d, m.opts.MasterRole)
 		succession = new(epoch.SuccessionOf(epoch.Takeover{
 			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
 			HandedOver: m.promotion != nil && m.promotion.isHandover,
