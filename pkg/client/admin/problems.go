@@ -53,6 +53,7 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 	}
 	s.examineArchive(b)
 	s.examineRetention(b)
+	s.examineFlushBacklog(b)
 	for _, n := range b.ConfigSyncs {
 		s.examineConfigSync(b, n)
 	}

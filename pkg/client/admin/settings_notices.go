@@ -7,6 +7,8 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+	"github.com/tandemlog/tandem/pkg/human"
 )
 
 // This file reports settings that do harm only after a change of the master. They are notices, because they also occur
@@ -36,6 +38,19 @@ func (s *Status) examineRetention(b *BrokerStatus) {
 			s.fault("RETENTION_DIFFERS", b.Name, v.Addr,
 				fmt.Sprintf("its retention (%s) differs from the master's (%s)", got, want),
 				"give all nodes of the broker group the same retention, or a new master may lack messages")
+			s.Problems[len(s.Problems)-1].Notice = true
+		}
+	}
+}
+
+// examineFlushBacklog notes each node of a pair whose disk would hold sends up after the loss of the other node.
+func (s *Status) examineFlushBacklog(b *BrokerStatus) {
+	for _, v := range b.Storages {
+		if delay := v.Status.GetFailover().GetFlushDelay(); delay != nil {
+			s.fault("FLUSH_BACKLOG", b.Name, v.Addr,
+				fmt.Sprintf("its disk lacks about %s of writing, for which sends would pause if the other node were lost now",
+					human.Duration(delay.AsDuration())),
+				diagnosis.InOwnKeys(v.Status, "set maxUnflushedTime to 1s on both nodes, or give them faster disks"))
 			s.Problems[len(s.Problems)-1].Notice = true
 		}
 	}

@@ -1,7 +1,12 @@
 package admin
 
 import (
+	"fmt"
+	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -27,6 +32,20 @@ func TestStatusNotesASlaveWithAnotherRetention(t *testing.T) {
 		if len(s.Problems) != notices || !s.Healthy() || notices > 0 && s.Problems[0].Address != "b" {
 			t.Errorf("%q: %+v", retention, s.Problems)
 		}
+	}
+}
+
+func TestStatusNotesABacklogThatWouldDelayAFailover(t *testing.T) {
+	slow := storageWith("b", "", "a", "b")
+	slow.Status.InBroker, slow.Status.Failover.FlushDelay = true, durationpb.New(17*time.Second)
+	s := &Status{}
+	s.examineFlushBacklog(&BrokerStatus{Master: "a", Storages: []StorageStatus{storageWith("a", "", "a", "b"), slow}})
+	if len(s.Problems) != 1 || !s.Healthy() {
+		t.Fatalf("%+v", s.Problems)
+	}
+	if text := fmt.Sprintf("%+v", s.Problems[0]); s.Problems[0].Address != "b" || !strings.Contains(text, "about 17s") ||
+		!strings.Contains(text, "storage.maxUnflushedTime") {
+		t.Error(text)
 	}
 }
 

@@ -185,8 +185,20 @@ func (a *app) failover() *storagev1.FailoverStatus {
 		Obstacle: r.TakeoverObstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.CandidateEpoch,
 		Silence: durationpb.New(r.MasterSilence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
 		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.PeersWithoutConfigSync,
-		Witness: a.witnessStatus(), MasterServes: r.MasterServes,
+		Witness: a.witnessStatus(), MasterServes: r.MasterServes, FlushDelay: a.flushDelay(r),
 	}
+}
+
+// harmlessFlushDelay is how long RocketMQ's clients wait for a send.
+const harmlessFlushDelay = 3 * time.Second
+
+// flushDelay is nil unless this node would have to flush for long before it could confirm puts without the other node
+// of its pair. In a larger group no failover waits for the flush.
+func (a *app) flushDelay(r epoch.Readiness) *durationpb.Duration {
+	if d := a.log.UnflushedTime(); a.cfg.HA.Witness != "" && r.NotReadyReason == "" && d > harmlessFlushDelay {
+		return durationpb.New(d.Round(time.Second))
+	}
+	return nil
 }
 
 func (a *app) upstream(u mastership.UpstreamLink) *storagev1.UpstreamStatus {

@@ -1603,7 +1603,10 @@ type FailoverStatus struct {
 	Witness *WitnessStatus `protobuf:"bytes,11,opt,name=witness,proto3" json:"witness,omitempty"`
 	// A master has served within `timeout`, as this node or its witness has seen. A witness that has just started says so
 	// too.
-	MasterServes  bool `protobuf:"varint,15,opt,name=master_serves,json=masterServes,proto3" json:"master_serves,omitempty"`
+	MasterServes bool `protobuf:"varint,15,opt,name=master_serves,json=masterServes,proto3" json:"master_serves,omitempty"`
+	// For about how long sends would wait for this node's disk if the other node of its pair were lost now. It is set only
+	// if the node's unflushed bytes would make them wait for more than 3 s.
+	FlushDelay    *durationpb.Duration `protobuf:"bytes,16,opt,name=flush_delay,json=flushDelay,proto3" json:"flush_delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1720,6 +1723,13 @@ func (x *FailoverStatus) GetMasterServes() bool {
 		return x.MasterServes
 	}
 	return false
+}
+
+func (x *FailoverStatus) GetFlushDelay() *durationpb.Duration {
+	if x != nil {
+		return x.FlushDelay
+	}
+	return nil
 }
 
 // WitnessStatus is what a node of a pair knows of its witness.
@@ -3426,7 +3436,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x1b\n" +
 	"\tstands_in\x18\x04 \x01(\bR\bstandsIn\x12B\n" +
 	"\x0fstands_in_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rstandsInSince\x12\x16\n" +
-	"\x06behind\x18\x06 \x01(\bR\x06behind\"\x87\x04\n" +
+	"\x06behind\x18\x06 \x01(\bR\x06behind\"\xc3\x04\n" +
 	"\x0eFailoverStatus\x12\x1f\n" +
 	"\vgroup_ready\x18\x01 \x01(\bR\n" +
 	"groupReady\x12!\n" +
@@ -3441,7 +3451,9 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x19peers_without_config_sync\x18\n" +
 	" \x03(\tR\x16peersWithoutConfigSync\x12:\n" +
 	"\awitness\x18\v \x01(\v2 .tandem.storage.v1.WitnessStatusR\awitness\x12#\n" +
-	"\rmaster_serves\x18\x0f \x01(\bR\fmasterServes\"\x85\x02\n" +
+	"\rmaster_serves\x18\x0f \x01(\bR\fmasterServes\x12:\n" +
+	"\vflush_delay\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"flushDelay\"\x85\x02\n" +
 	"\rWitnessStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -3710,48 +3722,49 @@ var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	41, // 41: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
 	41, // 42: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
 	15, // 43: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	54, // 44: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	42, // 45: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	42, // 46: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	41, // 47: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	10, // 48: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 49: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	7,  // 50: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	55, // 51: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	36, // 52: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	41, // 53: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	41, // 54: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	3,  // 55: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	18, // 56: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	20, // 57: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	22, // 58: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	24, // 59: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	26, // 60: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	28, // 61: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	30, // 62: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:input_type -> tandem.storage.v1.GiveUpArchivedPastRequest
-	56, // 63: tandem.storage.v1.StorageAdminService.ChangeSite:input_type -> tandem.storage.v1.ChangeSiteRequest
-	32, // 64: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	34, // 65: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	57, // 66: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	58, // 67: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	10, // 68: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	19, // 69: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	21, // 70: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	23, // 71: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	25, // 72: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	27, // 73: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	29, // 74: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	31, // 75: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:output_type -> tandem.storage.v1.GiveUpArchivedPastResponse
-	59, // 76: tandem.storage.v1.StorageAdminService.ChangeSite:output_type -> tandem.storage.v1.ChangeSiteResponse
-	33, // 77: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	35, // 78: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	60, // 79: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	61, // 80: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	68, // [68:81] is the sub-list for method output_type
-	55, // [55:68] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	41, // 44: tandem.storage.v1.FailoverStatus.flush_delay:type_name -> google.protobuf.Duration
+	54, // 45: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	42, // 46: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	42, // 47: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 48: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	10, // 49: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 50: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	7,  // 51: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	55, // 52: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	36, // 53: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	41, // 54: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	41, // 55: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	3,  // 56: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	18, // 57: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	20, // 58: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	22, // 59: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	24, // 60: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	26, // 61: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	28, // 62: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	30, // 63: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:input_type -> tandem.storage.v1.GiveUpArchivedPastRequest
+	56, // 64: tandem.storage.v1.StorageAdminService.ChangeSite:input_type -> tandem.storage.v1.ChangeSiteRequest
+	32, // 65: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	34, // 66: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	57, // 67: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	58, // 68: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	10, // 69: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	19, // 70: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	21, // 71: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	23, // 72: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	25, // 73: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	27, // 74: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	29, // 75: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	31, // 76: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:output_type -> tandem.storage.v1.GiveUpArchivedPastResponse
+	59, // 77: tandem.storage.v1.StorageAdminService.ChangeSite:output_type -> tandem.storage.v1.ChangeSiteResponse
+	33, // 78: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	35, // 79: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	60, // 80: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	61, // 81: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	69, // [69:82] is the sub-list for method output_type
+	56, // [56:69] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
