@@ -7,11 +7,18 @@ const (
 	period = 250 * time.Millisecond
 	// longWait is the length of a queue, as time at its rate, that no pipeline over a long link explains.
 	longWait = 3 * period
+	// longPause is a time without progress that is taken for a standstill, unless the stage is always that slow.
+	longPause = time.Second
 	// speedUp is the growth of the rate from one period to the next at which a stage still gathers speed, as TCP does
 	// on a long link.
 	speedUp = 1.3
-	// kept is the weight of the earlier periods in the rate.
-	kept = 0.75
+	// periodsToKnow is how many periods in a row need a long queue before their rate is believed.
+	periodsToKnow = 3
+	// These are the weights of the earlier periods in the recent rate and in the usual rate.
+	keptRecently, keptUsually = 0.75, 0.95
+	// doubt is how much faster than measured a stage may be. A needless refusal loses a send, whereas a needless
+	// admission only delays its refusal.
+	doubt = 1.15
 	// maxPatience bounds the time that a send is taken to have. A storage lets it wait no longer by default.
 	maxPatience = 5 * time.Second
 	// maxExcess bounds the memory of an overload, as time at the stage's rate.
@@ -25,65 +32,93 @@ type observation struct {
 	before, after int64
 	// done was carried out in time. lost was refused, or has run out of time.
 	done, lost int64
+	// largest is the work of the largest send that has entered.
+	largest int64
 	// heldBack says that senders have waited outside of the queue, so that its length understates the load.
 	heldBack bool
 }
 
+// mean is a rate in which earlier periods fade.
+type mean struct{ work, seconds float64 }
+
+func (m mean) with(o observation, kept float64) mean {
+	return mean{m.work*kept + float64(o.done), m.seconds*kept + o.took.Seconds()}
+}
+
+func (m mean) rate() float64 { return m.work / m.seconds }
+
 // estimate is what is known of a stage. The zero value knows nothing.
 type estimate struct {
-	known bool
-	// rate is the work that the stage does each second.
-	rate float64
+	// longPeriods counts the periods in a row that have had a long queue, until the rate is known.
+	longPeriods int
+	// recent and usual are the work that the stage does each second while work waits for it.
+	recent, usual mean
 	// excess is the lost work that the stage has not had the spare time for since. It would still be in the queue if
 	// nothing had been refused.
 	excess float64
+	// largest is the work of the largest send. Progress shows only in whole sends, so any measure may lack that much.
+	largest int64
 
-	work, seconds float64       // are fading sums over the periods in which work waited.
-	lastTook      time.Duration // is the length of the last period.
-	// lastRate is the rate of the last period if its queue was long, and wasLong says that.
+	lastTook time.Duration
 	lastRate float64
-	wasLong  bool
 }
+
+func (e estimate) isKnown() bool { return e.longPeriods >= periodsToKnow }
 
 // after returns the estimate at the end of a period.
 func (e estimate) after(o observation) estimate {
-	seconds, done := o.took.Seconds(), float64(o.done)
-	waiting := float64(min(o.before, o.after))
+	rate, waiting := float64(o.done)/o.took.Seconds(), float64(min(o.before, o.after))
 	// One pause says nothing about the rate. Pauses in a row are the pace of the stage.
-	paused := waiting > 0 && o.took > 2*max(period, e.lastTook)
-	e.lastTook = o.took
-	rate := done / seconds
+	paused, faster := waiting > 0 && o.took > max(longPause, 2*e.lastTook), rate > e.lastRate*speedUp
+	e.lastTook, e.lastRate, e.largest = o.took, rate, max(e.largest, o.largest)
+	unknown := estimate{lastTook: o.took, lastRate: rate}
 	switch {
 	case paused:
-		e.wasLong = false
 		return e
-	case !e.known:
-		long := waiting > 0 && (o.heldBack || waiting > rate*longWait.Seconds())
-		if long && e.wasLong && rate <= e.lastRate*speedUp {
-			return estimate{known: true, rate: max(rate, e.lastRate), work: done, seconds: seconds, lastTook: o.took}
+	case !e.isKnown():
+		if waiting == 0 || !o.heldBack && waiting <= rate*longWait.Seconds() {
+			return unknown
 		}
-		return estimate{lastTook: o.took, lastRate: rate, wasLong: long}
+		// Large sends make single periods faster, so a rate must also exceed the mean by more than a send.
+		if faster && e.longPeriods > 0 && float64(o.done-e.largest) > e.usual.rate()*o.took.Seconds()*speedUp {
+			e.longPeriods, e.recent, e.usual = 0, mean{}, mean{}
+		}
+		if e.longPeriods++; o.after-o.before > 2*o.done { // A steep overload leaves no time for more evidence.
+			e.longPeriods++
+		}
+		return e.measured(o)
 	}
 	// Only a stage that has had enough to do shows its rate. Another one has had spare time.
-	busy := waiting > 0 && (o.heldBack || o.lost > o.done/10 || waiting > rate*2*period.Seconds())
-	if e.excess += float64(o.lost); busy {
-		e.work, e.seconds = e.work*kept+done, e.seconds*kept+seconds
-		e.rate = max(rate, e.work/e.seconds)
-		return e
+	e.excess += float64(o.lost)
+	if waiting > 0 && (o.heldBack || o.lost > o.done/10 || waiting > rate*2*period.Seconds()) {
+		return e.measured(o)
 	}
-	e.rate = max(e.rate, rate)
-	spare := e.rate*seconds - done
-	if e.excess = min(e.excess, e.rate*maxExcess.Seconds()) - spare; e.excess <= 0 {
-		return estimate{lastTook: o.took}
+	if rate > e.bestRate() {
+		e = e.measured(o)
+	}
+	spare := max(e.bestRate()-rate, 0) * o.took.Seconds()
+	if e.excess = min(e.excess, e.bestRate()*maxExcess.Seconds()) - spare; e.excess <= 0 {
+		return unknown
 	}
 	return e
 }
 
-// inTime reports whether a send that arrives behind so much work would be done in its time, even if no earlier send had
-// been refused.
-func (e estimate) inTime(underWay int64, timeLeft time.Duration) bool {
-	return !e.known || float64(underWay)+e.excess <= e.rate*min(timeLeft, maxPatience).Seconds()
+func (e estimate) measured(o observation) estimate {
+	e.recent, e.usual = e.recent.with(o, keptRecently), e.usual.with(o, keptUsually)
+	return e
 }
 
-// workIn returns the work that the stage does in a time.
-func (e estimate) workIn(d time.Duration) int64 { return int64(e.rate * d.Seconds()) }
+func (e estimate) bestRate() float64 { return max(e.recent.rate(), e.usual.rate()) }
+
+// inTime reports whether a send that arrives behind so much work may be done in its time, even if no earlier send had
+// been refused.
+func (e estimate) inTime(underWay int64, timeLeft time.Duration) bool {
+	if !e.isKnown() {
+		return true
+	}
+	rate := e.bestRate()*doubt + float64(e.largest)/e.usual.seconds
+	return float64(underWay-e.largest)+e.excess <= rate*min(timeLeft, maxPatience).Seconds()
+}
+
+// workIn returns the work that a known stage does in a time.
+func (e estimate) workIn(d time.Duration) int64 { return int64(e.recent.rate() * d.Seconds()) }

@@ -23,7 +23,7 @@ type Queue struct {
 	leftMark            *watermark.Mark // follows left.
 	// watched says that the work under way has passed the floor, and that periods are being measured.
 	watched atomic.Bool
-	known   atomic.Bool // is estimate.known.
+	known   atomic.Bool // is estimate.isKnown.
 
 	mu         sync.Mutex
 	estimate   estimate
@@ -93,12 +93,10 @@ func (q *Queue) Judge(r Request) Verdict {
 		}
 		return Wait
 	}
-	if short := max(q.floor, q.estimate.workIn(q.target)); !r.LacksMemory || short < limit {
+	if short := max(q.floor, q.estimate.workIn(min(q.target, r.TimeLeft/2))); !r.LacksMemory || short < limit {
 		limit = short
 	}
 	switch {
-	case underWay > max(2*q.floor, q.estimate.workIn(r.TimeLeft)):
-		return Refuse
 	case underWay < limit, own+r.Work <= limit/senders/2:
 		return Admit
 	case !r.LacksMemory && own < limit/senders && underWay < limit+limit/2: // One send may exceed a share.
@@ -159,6 +157,7 @@ func (q *Queue) Enter(sender Sender, work int64) Entry {
 		q.progressAt = time.Now()
 		q.beginPeriod(q.progressAt)
 	}
+	q.present.largest = max(q.present.largest, work)
 	if sender != nil {
 		q.shares[sender] += work
 	}
@@ -216,8 +215,8 @@ func (q *Queue) endPeriodIfDue() {
 	q.beginPeriod(now)
 	o.after, o.done = q.present.before, q.present.done-o.done
 	q.estimate = q.estimate.after(o)
-	q.known.Store(q.estimate.known)
-	q.watched.Store(q.estimate.known || o.after > 0)
+	q.known.Store(q.estimate.isKnown())
+	q.watched.Store(q.estimate.isKnown() || o.after > 0)
 }
 
 // beginPeriod needs the lock.

@@ -61,7 +61,7 @@ func during(from, to, factor, otherwise float64) func(float64) float64 {
 func (s *scene) play(t *testing.T, seed uint64) {
 	t.Helper()
 	testkit.Bubble(t, func(*testing.T) {
-		s.queue = admission.NewQueue(512<<10, 800*time.Millisecond)
+		s.queue = admission.NewQueue(512<<10, time.Second)
 		random := rand.New(rand.NewPCG(seed, 1))
 		for now := time.Duration(0); now < s.lasts+timeout; now += step {
 			for _, i := range random.Perm(len(s.producers)) {
@@ -150,6 +150,7 @@ func TestAnOverloadedStageStaysBusyAndServesALightSender(t *testing.T) {
 
 func TestNothingIsRefusedThatWouldBeInTime(t *testing.T) {
 	slowStart := func(s float64) float64 { return min(1, 0.005*math.Exp2(s/0.15)) }
+	uneven := func(s float64) float64 { return 1 - 0.6*math.Sin(s*2*math.Pi) }
 	for name, c := range map[string]struct{ load, speed func(float64) float64 }{
 		"nearly the capacity":        {steady(0.95), steady(1)},
 		"two seconds' work at once":  {during(3, 3.1, 20, 0.3), steady(1)},
@@ -159,9 +160,10 @@ func TestNothingIsRefusedThatWouldBeInTime(t *testing.T) {
 		"a failover":                 {steady(0.5), during(3, 7, 0, 1)},
 		"a pause in a burst":         {during(3, 3.1, 15, 0.1), during(4, 4.8, 0, 1)},
 		"a link that gathers speed":  {steady(0.9), slowStart},
+		"a burst on an uneven link":  {during(3, 3.1, 20, 0.1), uneven},
 	} {
 		for _, delay := range []time.Duration{0, 250 * time.Millisecond} {
-			for _, size := range []int64{2 << 10, 256 << 10} {
+			for _, size := range []int64{2 << 10, 256 << 10, 2 << 20} {
 				p := &producer{size: size, load: c.load}
 				(&scene{producers: []*producer{p}, speed: c.speed, delay: delay, lasts: 12 * time.Second}).play(t, 1)
 				if p.refused > 0 || p.stored == 0 {
