@@ -71,9 +71,10 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	now := time.Now()
 	r := admission.Request{Sender: c, Work: 1, TimeLeft: time.Hour}
 	if deadline, bounded := ctx.Deadline(); bounded {
-		r.TimeLeft = deadline.Sub(now) * 2 / 3 // The rest is for storing the send.
+		r.TimeLeft = deadline.Sub(now) * 3 / 5 // The rest is for storing the send.
 	}
 	if g.waiting.Judge(r) == admission.Refuse {
+		g.waiting.Refused(1)
 		g.countRefusal(now)
 		return ctx, errBusy
 	}
@@ -81,14 +82,17 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	// drop it without a word, and then only its context ends.
 	call := g.begin(c)
 	call.claim = context.AfterFunc(ctx, func() { call.end(ctx) })
-	if now.UnixNano()-g.refusedAt.Load() < int64(time.Second) { // The few admitted calls cannot crowd the scheduler.
+	if call.startBy = now.Add(r.TimeLeft * 5 / 4); g.isRefusing(now) { // The few admitted calls cannot crowd the scheduler.
 		return grpcx.WithoutPacing(context.WithValue(ctx, sendCallKey{}, call)), nil
 	}
 	return context.WithValue(ctx, sendCallKey{}, call), nil
 }
 
+func (g *SendGate) isRefusing(now time.Time) bool {
+	return now.UnixNano()-g.refusedAt.Load() < int64(time.Second)
+}
+
 func (g *SendGate) countRefusal(now time.Time) {
-	g.waiting.Refused(1)
 	g.refusedAt.Store(now.UnixNano())
 	if g.inHandlers.Load() > g.crowded {
 		g.limits.Reach(core.LimitSendMemory)
@@ -142,6 +146,7 @@ type sendCall struct {
 	// claim takes a call over that Tap has begun. It reports false if the end of its context has ended it first.
 	claim   func() bool
 	entry   admission.Entry
+	startBy time.Time // is zero unless the call has come to a busy process.
 	memory  int64
 	started bool // The call has reached its handler.
 }
@@ -162,17 +167,31 @@ func (c *sendCall) intercept(
 	c.conn.lastSendBytes.Store(size)
 	c.hold(size)
 	return c.outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
-		outcome := admission.Done
-		if ctx.Err() != nil {
+		outcome, refused := admission.Done, c.isTooLate()
+		if refused || ctx.Err() != nil {
 			outcome = admission.Late
 		}
 		c.started = true
 		c.gate.waiting.Leave(c.entry, outcome)
 		c.gate.waiting.Progressed()
+		if refused {
+			c.gate.countRefusal(time.Now())
+			return nil, errBusy
+		}
 		c.gate.inHandlers.Add(size)
 		defer c.gate.inHandlers.Add(-size)
 		return handler(ctx, req)
 	})
+}
+
+// isTooLate reports whether an overloaded process has kept the call waiting for most of its time. Such calls were
+// admitted before the overload showed, and would now be stored in vain.
+func (c *sendCall) isTooLate() bool {
+	if c.startBy.IsZero() {
+		return false
+	}
+	now := time.Now()
+	return now.After(c.startBy) && c.gate.isRefusing(now)
 }
 
 func (c *sendCall) end(ctx context.Context) {

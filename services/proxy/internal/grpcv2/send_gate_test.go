@@ -30,8 +30,9 @@ type gatedServer struct {
 	limits       core.Limits
 	method       grpc.MethodHandler
 	read, handle func()
+	ended        func() // It may be nil.
 	calls        sync.WaitGroup
-	inTime       atomic.Int64
+	inTime, late atomic.Int64 // count the calls that were stored.
 }
 
 func newGatedServer(t *testing.T, memory int64, read, handle func()) *gatedServer {
@@ -51,6 +52,8 @@ func newGatedServer(t *testing.T, memory int64, read, handle func()) *gatedServe
 func (s *gatedServer) SendMessage(ctx context.Context, _ *v2.SendMessageRequest) (*v2.SendMessageResponse, error) {
 	if s.handle(); ctx.Err() == nil {
 		s.inTime.Add(1)
+	} else {
+		s.late.Add(1)
 	}
 	return &v2.SendMessageResponse{}, nil
 }
@@ -69,6 +72,9 @@ func (s *gatedServer) call(ctx context.Context, method string) codes.Code {
 			func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 				return next(ctx, req)
 			})
+		if s.ended != nil {
+			s.ended()
+		}
 	})
 	synctest.Wait()
 	return codes.OK
@@ -103,6 +109,24 @@ func TestSendsLeaveHalfOfTheMemoryToConsumers(t *testing.T) {
 	})
 }
 
+func TestACallThatHasWaitedTooLongIsRefusedOnlyInAnOverload(t *testing.T) {
+	for _, overloaded := range []bool{false, true} {
+		testkit.Bubble(t, func(t *testing.T) {
+			const calls = 2 * minWaitingCalls
+			s := newGatedServer(t, 1<<30, func() { <-time.After(2500 * time.Millisecond) }, func() {})
+			for range calls {
+				s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName)
+			}
+			if <-time.After(2 * time.Second); overloaded {
+				s.gate.countRefusal(time.Now())
+			}
+			if s.calls.Wait(); (s.inTime.Load() < calls) != overloaded {
+				t.Errorf("overloaded: %v; %d of %d calls are stored", overloaded, s.inTime.Load(), calls)
+			}
+		})
+	}
+}
+
 func TestSendsBeyondTheProcessorAreRefusedBeforeTheyAreRead(t *testing.T) {
 	const capacity = 1000 // calls each second
 	for name, c := range map[string]struct {
@@ -118,10 +142,11 @@ func TestSendsBeyondTheProcessorAreRefusedBeforeTheyAreRead(t *testing.T) {
 			processor := make(chan struct{}, 1)
 			read := func() {
 				processor <- struct{}{}
-				<-time.After(time.Second / capacity)
-				<-processor
+				<-time.After(time.Second / capacity / 5)
 			}
-			s, refused := newGatedServer(t, 1<<30, read, func() {}), 0
+			handle := func() { <-time.After(time.Second / capacity * 4 / 5) }
+			s, refused := newGatedServer(t, 1<<30, read, handle), 0
+			s.ended = func() { <-processor }
 			for range c.count {
 				if s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName) == codes.ResourceExhausted {
 					refused++
@@ -129,8 +154,8 @@ func TestSendsBeyondTheProcessorAreRefusedBeforeTheyAreRead(t *testing.T) {
 				<-time.After(time.Second / time.Duration(c.perSecond))
 			}
 			s.calls.Wait()
-			late := c.count - refused - int(s.inTime.Load())
-			if s.inTime.Load() < c.wantInTime || late > capacity || s.reports("processor") != (refused > 0) {
+			late := s.late.Load()
+			if s.inTime.Load() < c.wantInTime || late > 0 || s.reports("processor") != (refused > 0) {
 				t.Errorf("%s: %d calls are in time, %d late and %d refused", name, s.inTime.Load(), late, refused)
 			}
 		})
