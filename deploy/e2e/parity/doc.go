@@ -48,5 +48,5 @@
 //     the offset that its API promises, RocketMQ is given that offset.
 //   - Not played: faults, ordinary groups of several members, the dead letter of a lite topic's first message,
 //     consumers that start again, classic listeners that hang, request and reply, queries, older clients, and keys of
-//     `broker.conf`.
+//     `broker.conf`. Which sends an overload hits differs by chance, so `make scale SCENES=link` compares their shares.
 package parity

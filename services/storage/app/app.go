@@ -362,6 +362,7 @@ func (a *app) openRole() error {
 		MaxFrameBytes: int32(c.HA.FrameSize), LogFileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, MasterIsRocketMQ: c.Master.Legacy, RocketMQFirstOffset: c.Master.FirstOffset,
 		AutoFailover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, ElectionPriority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSyncState: a.configLink.StateForElection, AwaitCoordinator: a.configLink.AwaitCoordinator,
+		AwaitWaitingPuts:       func(ctx context.Context) { a.store.AwaitWaitingPuts(ctx) },
 		EncryptLinksIfPossible: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), DeathDetector: a.peers,
 		Recovery:   mastership.RecoveryResult{CleanStop: a.recovery.Clean, LostBytes: a.recovery.Lost, PartialRecordEnd: a.recovery.Unfinished},
 		IsStopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process

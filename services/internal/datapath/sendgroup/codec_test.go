@@ -28,9 +28,12 @@ func exampleGroup() []*Send {
 		ReconsumeTimes: 3, Body: []byte{}, Properties: []byte("a\x01b\x02"),
 	}
 	return []*Send{
-		{Number: 2, PredecessorNumber: 1, QueueID: 3, PutID: 5, Deadline: someTime.Add(time.Second), Messages: []Message{message}},
 		{
-			Number: 4, IsBatch: true, PutID: 6, FirstTryAtMillis: 8, AgeMillis: 1, Deadline: someTime,
+			Number: 2, PredecessorNumber: 1, QueueID: 3, PutID: 5, Deadline: someTime.Add(time.Second), Came: someTime,
+			Messages: []Message{message},
+		},
+		{
+			Number: 4, IsBatch: true, PutID: 6, FirstTryAtMillis: 8, AgeMillis: 1, Deadline: someTime, Came: someTime,
 			TraceParent: "parent", Messages: []Message{other, other},
 		},
 	}

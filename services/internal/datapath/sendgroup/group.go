@@ -49,6 +49,8 @@ type Send struct {
 	FirstTryAtMillis, AgeMillis int64
 	// Deadline is when the proxy stops waiting for the outcome.
 	Deadline time.Time
+	// Came is when the send reached this process's queue for the log. It is not encoded.
+	Came time.Time
 	// TraceParent names the span of this try if its trace is recorded, and else is empty.
 	TraceParent string
 }

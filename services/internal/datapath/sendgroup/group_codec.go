@@ -85,6 +85,9 @@ func (d *Decoder) Decode(encoded []byte, now time.Time) ([]*Send, error) {
 	return d.sendPointers, nil
 }
 
+// Keep leaves the last group to the caller, so that it stays valid.
+func (d *Decoder) Keep() { d.sends, d.sendPointers, d.messages = nil, nil, nil }
+
 // Release forgets the last group, so that an idle session does not keep its bytes.
 func (d *Decoder) Release() {
 	clear(d.sends)
@@ -106,7 +109,7 @@ func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Sen
 		r.fail("put_id")
 	}
 	s.Deadline = now.Add(time.Duration(r.varintInRange("time_left", 0, maxTimeLeft.Milliseconds())) * time.Millisecond)
-	s.TraceParent = string(r.bytes("traceparent"))
+	s.Came, s.TraceParent = now, string(r.bytes("traceparent"))
 	if topic := r.bytes("topic"); string(topic) != d.lastTopic {
 		d.lastTopic = string(topic)
 	}

@@ -33,6 +33,8 @@ type Store interface {
 	Finish(ctx context.Context, p *store.Pending) (store.Result, error)
 	BeginBatch(ctx context.Context, ms []store.Message, w store.Wait) (store.Pending, error)
 	BeginGroup(puts []*store.Put)
+	// IsCrowded reports whether a put would now wait for room in the log.
+	IsCrowded() bool
 	// SlaveTimeout is the longest wait for slaves of a put that asks for none.
 	SlaveTimeout() time.Duration
 	Reader

@@ -66,6 +66,8 @@ func (r *recorder) BeginBatch(_ context.Context, ms []store.Message, _ store.Wai
 	return store.Pending{Batch: make([]store.Result, len(ms))}, nil
 }
 
+func (r *recorder) IsCrowded() bool { return false }
+
 func (r *recorder) BeginGroup(puts []*store.Put) {
 	for _, p := range puts {
 		switch {

@@ -30,7 +30,9 @@ func (s *Sends) activate(
 ) []store.Message {
 	a.number, a.after, a.count = send.Number, send.PredecessorNumber, len(send.Messages)
 	a.Context, a.IsBatch = ctx, send.IsBatch
-	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, NonBlocking: true, AwaitSlaves: s.o.AutoFailover}
+	a.Wait = store.Wait{
+		Acks: -1, Deadline: send.Deadline, Came: send.Came, NonBlocking: true, AwaitSlaves: s.o.AutoFailover,
+	}
 	method := s.put
 	if send.IsBatch {
 		method = s.putBatch

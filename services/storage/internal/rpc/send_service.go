@@ -13,9 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
@@ -51,6 +49,7 @@ type Sends struct {
 	put, putBatch *grpcx.Entry
 	appending     *semaphore.Weighted // Each append holds 1, and Run takes all at its end.
 	parked        *semaphore.Weighted // See parkedMemory.
+	readAhead     *semaphore.Weighted // See readAheadMemory.
 }
 
 // NewSends makes the service.
@@ -61,6 +60,7 @@ func NewSends(service *MessageServer, server *grpcx.Server, o SendOptions) *Send
 		put:       server.Entry(storagev1.MessageService_Put_FullMethodName),
 		putBatch:  server.Entry(storagev1.MessageService_PutBatch_FullMethodName),
 		appending: semaphore.NewWeighted(math.MaxInt64), parked: semaphore.NewWeighted(parkedMemory),
+		readAhead: semaphore.NewWeighted(readAheadMemory),
 	}
 }
 
@@ -102,38 +102,18 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 	session := s.newSession(ctx, func(outcomes []sendgroup.Outcome) {
 		respond(&storagev1.SendGroupsResponse{Outcomes: sendgroup.EncodeOutcomes(outcomes)})
 	})
-	var decoder sendgroup.Decoder
+	reader := &groupReader{session: session}
 	for {
 		group, err := call.Receive()
 		if errors.Is(err, io.EOF) { // When all room is free, each send is answered.
+			reader.appender.Wait()
 			return cmp.Or(session.room.Acquire(ctx, sessionRoom), writer.Acquire(ctx, 1))
 		}
 		if err == nil {
-			err = cmp.Or(session.appendEncoded(group, &decoder), ctx.Err())
+			err = cmp.Or(reader.take(group), ctx.Err())
 		}
 		if err != nil {
 			return err
 		}
 	}
-}
-
-// appendEncoded checks the form of a group, and appends it.
-func (s *sendSession) appendEncoded(encoded []byte, decoder *sendgroup.Decoder) error {
-	defer decoder.Release()
-	if count, number := sendgroup.PeekCountAndFirstSend(encoded); count > sendgroup.MaxMessages {
-		if count > s.service.MaxBatch { // It is not decoded, as that would take the memory that the limit saves.
-			err := errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
-			s.answer([]sendgroup.Outcome{{SendNumber: number, Err: err}})
-			return nil
-		}
-		if err := s.service.unpacking.Acquire(s.ctx, packedbatch.Weight(count)); err != nil {
-			return err
-		}
-		defer s.service.unpacking.Release(packedbatch.Weight(count))
-	}
-	group, err := decoder.Decode(encoded, time.Now())
-	if err == nil {
-		s.Append(group)
-	}
-	return err
 }

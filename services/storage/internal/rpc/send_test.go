@@ -25,9 +25,17 @@ type groupStore struct {
 	recorder
 	created chan struct{}
 	stored  atomic.Int64
+	// While the log is crowded, each group waits for a value of room, and a put whose time has run out is refused.
+	crowded atomic.Bool
+	room    chan struct{}
 }
 
+func (s *groupStore) IsCrowded() bool { return s.crowded.Load() }
+
 func (s *groupStore) BeginGroup(puts []*store.Put) {
+	if s.IsCrowded() {
+		<-s.room
+	}
 	for _, p := range puts {
 		m := &p.Messages[0]
 		switch {
@@ -39,7 +47,7 @@ func (s *groupStore) BeginGroup(puts []*store.Put) {
 			p.Err = store.ErrNotNext
 		case m.Topic == "invalid":
 			p.Err = errdefs.Invalid("body", "is wrong")
-		case m.Topic == "late":
+		case m.Topic == "late", time.Now().After(p.Wait.Deadline):
 			p.Err = store.ErrNoRoom
 		case m.Topic == "new":
 			select {
@@ -70,7 +78,7 @@ func withGroupCall(t *testing.T, test func(*testing.T, *groupCall)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &groupCall{
-			t: t, store: &groupStore{created: make(chan struct{})}, requests: make(chan []byte),
+			t: t, store: &groupStore{created: make(chan struct{}), room: make(chan struct{})}, requests: make(chan []byte),
 			responses: make(chan *storagev1.SendGroupsResponse, 16), ended: make(chan error, 1),
 		}
 		c.ctx, c.stop = context.WithCancel(t.Context())
@@ -194,6 +202,35 @@ func TestASendWithoutRoomIsRefusedForGood(t *testing.T) {
 		if errdefs.ClassOf(all[1].Err) != errdefs.FailedPrecondition || !errors.Is(all[1].Err, sendgroup.ErrNoRoom) ||
 			len(all[2].Results) != 1 {
 			t.Errorf("%v", all)
+		}
+	})
+}
+
+func TestGroupsThatWaitForRoomAgeAndShareATurn(t *testing.T) {
+	withGroupCall(t, func(t *testing.T, c *groupCall) {
+		c.store.crowded.Store(true)
+		hurried := sendTo("t", 2, 1)
+		hurried.Deadline = time.Now().Add(time.Second)
+		for _, send := range []*sendgroup.Send{sendTo("t", 1, 0), hurried, sendTo("t", 3, 0), sendTo("t", 4, 3)} {
+			encoded := encodedGroup(send)
+			c.requests <- encoded
+			synctest.Wait()
+			clear(encoded) // A lane uses its buffer again.
+		}
+		<-time.After(2 * time.Second)
+		c.store.room <- struct{}{}
+		c.wantStored(1)
+		c.store.crowded.Store(false)
+		c.requests <- encodedGroup(sendTo("t", 5, 4))
+		c.store.room <- struct{}{}
+		got := c.outcomes()
+		if errdefs.ReasonOf(got[2].Err) != sendgroup.ErrNoRoom.Reason || len(got) != 4 || c.store.stored.Load() != 4 {
+			t.Fatalf("the outcomes are %v", got)
+		}
+		for number := uint64(3); number <= 5; number++ {
+			if r := got[number].Results[0]; r.GetOffset() != int64(number-1) || r.GetMessageId()[0] != byte(number) {
+				t.Errorf("send %d has the result %v", number, r)
+			}
 		}
 	})
 }

@@ -30,15 +30,15 @@ type backlog struct {
 	// size returns how many bytes may be lacking, given how many were worked off within backlogTime.
 	size func(recent int64) int64
 
-	freeUpTo atomic.Int64  // Below this offset, an append need not look at the backlog.
-	waiters  atomic.Int32  // counts the puts that have the turn or wait for it.
-	turn     chan struct{} // is held from a put's wait until its append has ended.
+	freeUpTo atomic.Int64 // Below this offset, an append need not look at the backlog.
+	line     line
 
 	mu         sync.Mutex
 	samples    []backlogSample // are the moves of the watermark within backlogTime, the oldest first.
 	lastSample backlogSample   // may have left that list.
 	// The store's own records may take ownCredit bytes without a wait. They get more when ownFrom is worked off.
 	ownCredit, ownFrom int64
+	refusedAt          time.Time // is when a put last found no room.
 }
 
 type backlogSample struct {
@@ -53,13 +53,19 @@ type backlogState struct {
 	done, lacking, size int64 // done is the value of mark, and the others are bytes.
 	// rate is the bytes that are worked off each second. It is 0 unless the backlog has lately been full for a while.
 	rate float64
+	// sheds says that puts have lately found no room.
+	sheds bool
 }
 
 func (s backlogState) isFull() bool { return s.lacking >= s.size && s.mark.Err() == nil }
 
-// drainTime estimates how long the backlog and so many further bytes take, with a margin. It is 0 if that is unknown.
+// drainTime estimates how long the backlog and so many further bytes take. It is 0 if that is unknown. The last put of
+// a burst gets the benefit of the doubt. In a lasting overload, another put makes better use of the room.
 func (s backlogState) drainTime(further int) time.Duration {
-	const margin = 1.25
+	margin := 0.8
+	if s.sheds {
+		margin = 1.25
+	}
 	if s.rate == 0 {
 		return 0
 	}
@@ -68,18 +74,18 @@ func (s backlogState) drainTime(further int) time.Duration {
 }
 
 func newBacklog(log Log, progress func() *watermark.Mark, start int64, size func(recent int64) int64) *backlog {
-	return &backlog{log: log, progress: progress, start: start, size: size, turn: make(chan struct{}, 1)}
+	return &backlog{log: log, progress: progress, start: start, size: size}
 }
 
 // isFree reports whether an append may go ahead without a look at the backlog.
-func (b *backlog) isFree() bool { return b.waiters.Load() == 0 && b.log.End() < b.freeUpTo.Load() }
+func (b *backlog) isFree() bool { return b.line.isEmpty() && b.log.End() < b.freeUpTo.Load() }
 
 // look measures the backlog.
 func (b *backlog) look() backlogState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, s := time.Now(), backlogState{mark: b.progress()}
-	s.done = s.mark.Load()
+	s.done, s.sheds = s.mark.Load(), now.Sub(b.refusedAt) < maxDrainTime
 	done, end := max(s.done, b.start), b.log.End()
 	for len(b.samples) > 0 && now.Sub(b.samples[0].at) > backlogTime {
 		b.samples = b.samples[1:]
@@ -112,57 +118,42 @@ func (b *backlog) addSample(s backlogSample) {
 	}
 }
 
-// enter waits for the turn and for room. After a nil, the caller appends and then calls leave. The error is
-// context.DeadlineExceeded at the deadline, or the error of ctx.
-func (b *backlog) enter(ctx context.Context, deadline time.Time) (backlogState, error) {
-	b.waiters.Add(1)
-	if err := b.takeTurn(ctx, deadline); err != nil {
-		b.waiters.Add(-1)
-		return backlogState{}, err
-	}
+// isCrowded reports whether an append would wait.
+func (b *backlog) isCrowded() bool { return !b.isFree() && (!b.line.isEmpty() || b.look().isFull()) }
+
+// awaitRoom waits until a place is the first in the line, and there is room. The error is context.DeadlineExceeded at
+// the deadline, or the error of ctx.
+func (b *backlog) awaitRoom(ctx context.Context, p *place, deadline time.Time) (backlogState, error) {
 	for {
+		if err := b.line.awaitTurn(ctx, p, deadline); err != nil {
+			return backlogState{}, err
+		}
 		s := b.look()
 		if !s.isFull() {
 			return s, nil
 		}
 		// Any progress is worth a look, as the size grows with it.
 		if err := s.mark.WaitUntil(ctx, s.done+1, deadline); err != nil && s.mark.Err() == nil {
-			b.leave()
 			return s, err
 		}
 	}
 }
 
-func (b *backlog) takeTurn(ctx context.Context, deadline time.Time) error {
-	select {
-	case b.turn <- struct{}{}:
-		return nil
-	default:
-	}
-	timer := time.NewTimer(time.Until(deadline))
-	defer timer.Stop()
-	select {
-	case b.turn <- struct{}{}:
-		return nil
-	case <-timer.C:
-		return context.DeadlineExceeded
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (b *backlog) leave() {
-	<-b.turn
-	b.waiters.Add(-1)
+// refuse gives a put the outcome that there is no room for it.
+func (b *backlog) refuse(e *entry) {
+	e.fail(ErrNoRoom)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.refusedAt = time.Now()
 }
 
 // awaitOwnRoom waits until the store may append a record of its own. These records come one by one, and would get
-// little in a line with the large groups of producers. So they may add half of the backlog's size each time that it
-// has been worked off, which leaves the other half to the producers.
+// little in a line with the large groups of producers. So they may add a quarter of the backlog's size each time that
+// it has been worked off. A larger share, which comes without warning, would make the admitted sends late.
 func (b *backlog) awaitOwnRoom(ctx context.Context, bytes int, deadline time.Time) error {
 	for !b.isFree() {
 		s := b.look()
-		if !s.isFull() && b.waiters.Load() == 0 || s.mark.Err() != nil {
+		if !s.isFull() && b.line.isEmpty() || s.mark.Err() != nil {
 			return nil
 		}
 		from, granted := b.takeOwnCredit(s, bytes)
@@ -184,7 +175,7 @@ func (b *backlog) takeOwnCredit(s backlogState, bytes int) (from int64, granted 
 		if s.done < b.ownFrom {
 			return b.ownFrom, false
 		}
-		b.ownCredit, b.ownFrom = s.size/2, b.log.End()
+		b.ownCredit, b.ownFrom = s.size/4, b.log.End()
 	}
 	b.ownCredit -= int64(bytes)
 	return 0, true

@@ -9,7 +9,8 @@
 // one write (append.go), and each gets its own result (report.go). Begin and BeginBatch are groups of one put.
 //
 // The store appends no more than it can confirm in time. While the slaves or the disk are too far behind (backlog.go),
-// a put waits for room, and is refused unstored when the rest of its time would not suffice (room.go).
+// puts wait for room in the order of their arrival (backlog_line.go). A put is refused unstored when the rest of its
+// time would not suffice (room.go).
 //
 // A repeat is not appended. It waits in the same way for its first copy, which package dedup finds.
 //

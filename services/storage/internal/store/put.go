@@ -52,6 +52,8 @@ type Wait struct {
 	Flush   time.Duration // shortens the store's wait for the flush, unless it is 0
 	// Deadline takes the place of the context's deadline, unless it is zero.
 	Deadline time.Time
+	// Came gives the put its place among those that wait for room. If it is zero, the put has come just now.
+	Came time.Time
 	// Early learns that the messages are in the log, if the put then waits; it may be nil.
 	Early interface{ Appended() }
 	// NonBlocking refuses a put with ErrWouldWait if its append would wait for anything but the disk or for room.

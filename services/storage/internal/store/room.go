@@ -51,16 +51,18 @@ func (g *putGroup) appendWhenRoom(entries []entry) {
 	// The store's own records have waited in Writer.AwaitRoom.
 	if e := s.epoch.Load(); e != nil && g.requiredEpoch == nil && s.gate.CheckWritable() == nil {
 		if !e.unconfirmed.isFree() && s.hasSlavesToWaitFor() && slices.ContainsFunc(entries, needsSlaves) {
-			if !g.awaitRoom(e.unconfirmed, entries, slavesDeadline) {
+			p := e.unconfirmed.line.join(first.arrival())
+			defer e.unconfirmed.line.leave(p)
+			if !g.awaitRoom(e.unconfirmed, p, entries, slavesDeadline) {
 				return
 			}
-			defer e.unconfirmed.leave()
 		}
 		if first.inProgress && !e.unflushed.isFree() {
-			if !g.awaitRoom(e.unflushed, entries, flushDeadline) {
+			p := e.unflushed.line.join(first.arrival())
+			defer e.unflushed.line.leave(p)
+			if !g.awaitRoom(e.unflushed, p, entries, flushDeadline) {
 				return
 			}
-			defer e.unflushed.leave()
 		}
 	}
 	if from := slices.IndexFunc(entries, func(e entry) bool { return e.inProgress }); from >= 0 {
@@ -68,6 +70,14 @@ func (g *putGroup) appendWhenRoom(entries []entry) {
 			entries[from].fail(err)
 		}
 	}
+}
+
+// arrival returns when the put began to wait, perhaps before it reached the store.
+func (e *entry) arrival() time.Time {
+	if e.Wait.Came.IsZero() {
+		return e.Pending.began
+	}
+	return e.Wait.Came
 }
 
 func needsSlaves(e entry) bool { return e.inProgress && e.Pending.acks > 0 }
@@ -79,9 +89,9 @@ func slavesDeadline(p *Pending) (time.Time, bool) { return p.deadline, p.acks > 
 
 func flushDeadline(p *Pending) (time.Time, bool) { return p.flushBy, p.flushed != nil }
 
-// awaitRoom enters a backlog, and refuses the puts for which the room comes too late. It reports false if it has not
-// entered, and has then refused at least one put.
-func (g *putGroup) awaitRoom(b *backlog, entries []entry, deadlineOf deadlineFunc) bool {
+// awaitRoom waits in a backlog's line, and refuses the puts for which the room comes too late. It reports false if
+// there is no room yet, and has then refused at least one put.
+func (g *putGroup) awaitRoom(b *backlog, p *place, entries []entry, deadlineOf deadlineFunc) bool {
 	var soonest *entry
 	var giveUpAt time.Time
 	for i := range entries {
@@ -89,11 +99,11 @@ func (g *putGroup) awaitRoom(b *backlog, entries []entry, deadlineOf deadlineFun
 			soonest, giveUpAt = &entries[i], at
 		}
 	}
-	state, err := b.enter(soonest.Context, giveUpAt)
-	if err != nil {
-		if errors.Is(err, context.DeadlineExceeded) {
-			err = ErrNoRoom
-		}
+	state, err := b.awaitRoom(soonest.Context, p, giveUpAt)
+	if errors.Is(err, context.DeadlineExceeded) {
+		b.refuse(soonest)
+		return false
+	} else if err != nil {
 		soonest.fail(err)
 		return false
 	}
@@ -106,7 +116,7 @@ func (g *putGroup) awaitRoom(b *backlog, entries []entry, deadlineOf deadlineFun
 		}
 		deadline, afterAppend := deadlineOf(&e.Pending)
 		if need := state.drainTime(bytes + e.size); afterAppend && need > 0 && deadline.Sub(g.now) < need {
-			e.fail(ErrNoRoom)
+			b.refuse(e)
 			continue
 		}
 		bytes += e.size
@@ -128,6 +138,20 @@ func (w Writer) AwaitRoom(ctx context.Context, bytes int) error {
 		return ErrNotConfirmed.WithMsg("the slaves or the disk are too far behind")
 	}
 	return err
+}
+
+// IsCrowded reports whether a put would now wait for room.
+func (s *Store) IsCrowded() bool {
+	e := s.epoch.Load()
+	return e != nil && (e.unflushed.isCrowded() || e.unconfirmed.isCrowded() && s.hasSlavesToWaitFor())
+}
+
+// AwaitWaitingPuts returns when no put has waited for room for a moment, or when ctx ends.
+func (s *Store) AwaitWaitingPuts(ctx context.Context) {
+	if e := s.epoch.Load(); e != nil {
+		e.unconfirmed.line.awaitCalm(ctx)
+		e.unflushed.line.awaitCalm(ctx)
+	}
 }
 
 // Bottleneck returns what the puts of a writable master wait for most at this moment.

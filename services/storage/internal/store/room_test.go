@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -18,6 +20,8 @@ const (
 	linkRate = 4 << 20 // bytes each second
 	bodySize = 16 << 10
 	sendTime = 2500 * time.Millisecond
+	// backlogTime is how far the log may be ahead of the slaves.
+	backlogTime = 500 * time.Millisecond
 )
 
 var largeBody = make([]byte, bodySize)
@@ -87,7 +91,9 @@ func TestAMasterAppendsNoMoreThanItCanConfirmInTime(t *testing.T) {
 		})
 		got := r.offer(t, 4, 5*time.Second)
 		share := shareOfLink(got.confirmed.Load(), 5*time.Second+sendTime)
-		if share < 0.9 || got.inVain.Load() > 0 || r.log.End() > (got.confirmed.Load()/3+1)*fileSize {
+		// Until the first refusal, the last puts of what may be a burst get their chance.
+		stored, wasted := got.confirmed.Load()+got.inVain.Load(), shareOfLink(got.inVain.Load(), backlogTime)
+		if share < 0.9 || wasted > 0.3 || r.log.End() > (stored/3+1)*fileSize {
 			t.Errorf("%.2f of the link is confirmed; %d puts are stored in vain, and the log has %d bytes for %d puts",
 				share, got.inVain.Load(), r.log.End(), got.confirmed.Load())
 		}
@@ -155,6 +161,35 @@ func TestAWaitForRoomEndsWithTheEpoch(t *testing.T) {
 	})
 }
 
+func TestPutsGetRoomInTheOrderOfTheirArrival(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		r, began := newRig(t, store.Options{SyncMaster: true}, newSlaves(1)), time.Now()
+		for !r.IsCrowded() {
+			_, err := r.Begin(t.Context(), &store.Message{Topic: "T", Body: largeBody}, byStore)
+			testkit.Must(t, err)
+		}
+		var puts sync.WaitGroup
+		offsets := make([]int64, 3)
+		for _, rank := range []int{1, 2, 0} {
+			puts.Go(func() {
+				w := store.Wait{Acks: -1, Came: began.Add(time.Duration(rank))}
+				res, err := r.Put(t.Context(), &store.Message{Topic: "T", Body: largeBody}, w)
+				if offsets[rank] = res.Offset; err != nil {
+					t.Error(err)
+				}
+			})
+			synctest.Wait()
+		}
+		time.AfterFunc(time.Second, func() { r.thinLink(t) })
+		if r.AwaitWaitingPuts(t.Context()); time.Since(began) < time.Second || time.Since(began) > 1100*time.Millisecond {
+			t.Errorf("the wait for the waiting puts has taken %v", time.Since(began))
+		}
+		if puts.Wait(); !slices.IsSorted(offsets) {
+			t.Errorf("the offsets are %v", offsets)
+		}
+	})
+}
+
 func TestTheStoresOwnRecordsAndProducersShareTheRoom(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{SyncMaster: true}, newSlaves(1))
@@ -176,7 +211,7 @@ func TestTheStoresOwnRecordsAndProducersShareTheRoom(t *testing.T) {
 		}()
 		got := r.offer(t, 3, lasts)
 		producers, timers := shareOfLink(got.confirmed.Load(), lasts+sendTime), shareOfLink(<-own, lasts+sendTime)
-		if min(producers, timers) < 0.3 || math.Abs(producers+timers-1) > 0.15 {
+		if producers < 0.5 || timers < 0.15 || math.Abs(producers+timers-1) > 0.15 {
 			t.Errorf("producers get %.2f of the link, and the store's own records %.2f", producers, timers)
 		}
 	})

@@ -12,6 +12,9 @@ import (
 // reasonHeld is shown while a master hands over.
 const reasonHeld = "HANDING_OVER"
 
+// burstWait bounds the time for which a burst delays a planned change. Puts are taken meanwhile.
+const burstWait = 2 * time.Second
+
 var (
 	// ErrNotDrained says that this node holds no puts back for the caller.
 	ErrNotDrained = errdefs.New(errdefs.FailedPrecondition, "NOT_DRAINED", "this node does not hand over to the caller")
@@ -58,6 +61,21 @@ func (m *Manager) endPutHold(h *putHold) {
 	}
 }
 
+// awaitEndOfBurst lets the puts that wait for room into the log before a planned change. The change would send them
+// back to their proxies, and their time is not enough for a second wait.
+func (m *Manager) awaitEndOfBurst(ctx context.Context) {
+	if m.opts.AwaitWaitingPuts == nil {
+		return
+	}
+	wait := burstWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	m.opts.AwaitWaitingPuts(ctx)
+}
+
 // awaitPendingPuts waits briefly until the slaves have confirmed all puts, and returns the end of the log.
 func (m *Manager) awaitPendingPuts(ctx context.Context) int64 {
 	end := m.log.End()
@@ -77,6 +95,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if !m.State().stopping { // PrepareStop has waited for as long as its deadline allows.
 		m.awaitGroupCoordinator(ctx)
 	}
+	m.awaitEndOfBurst(ctx)
 	call := &holdPutsCall{request: &r}
 	if err := m.callActor(ctx, call); err != nil {
 		return err

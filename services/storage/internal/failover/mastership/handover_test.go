@@ -46,6 +46,25 @@ func TestAYoungEpochEndsAfterItsCoordinatorHasStarted(t *testing.T) {
 	}
 }
 
+func TestAPlannedChangeWaitsForTheEndOfABurst(t *testing.T) {
+	for lasts, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: 2 * time.Second} {
+		bubble(t, func(t *testing.T) {
+			c := electing(t, 3, func(c *cluster) {
+				c.nodes[0].o.AwaitWaitingPuts = func(ctx context.Context) {
+					if backoff.Sleep(ctx, lasts); !c.nodes[0].isWritable() {
+						t.Error("puts are refused during the wait")
+					}
+				}
+			})
+			began := time.Now()
+			_, err := c.nodes[1].m.Promote(t.Context(), false)
+			if took := time.Since(began); err != nil || took.Truncate(time.Second) != want {
+				t.Errorf("with a burst of %v, the promotion ends after %v with %v", lasts, took, err)
+			}
+		})
+	}
+}
+
 func TestASlaveTakesOverWithAPeerThatHasJustReturned(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := electing(t, 5, func(c *cluster) {

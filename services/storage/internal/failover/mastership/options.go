@@ -88,6 +88,8 @@ type Options struct {
 	ConfigSyncState func() epoch.ConfigSyncStatus
 	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
 	AwaitCoordinator func(ctx context.Context, epoch int64)
+	// AwaitWaitingPuts waits until no put waits for room in the log, or until ctx ends. It may be nil.
+	AwaitWaitingPuts func(ctx context.Context)
 	// IsStopping reports, without waiting, whether the process is about to end. It may be nil.
 	IsStopping func() bool
 	// DiskNearlyFull reports whether the log is about to need a file for which there is no space. It may be nil.
