@@ -57,7 +57,10 @@ type backlogState struct {
 	sheds bool
 }
 
-func (s backlogState) isFull() bool { return s.lacking >= s.size && s.mark.Err() == nil }
+// hasEnded reports whether the watermark will not move again. The append then learns why.
+func (s backlogState) hasEnded() bool { return s.mark.Err() != nil }
+
+func (s backlogState) isFull() bool { return s.lacking >= s.size && !s.hasEnded() }
 
 // drainTime estimates how long the backlog and so many further bytes take. It is 0 if that is unknown. The last put of
 // a burst gets the benefit of the doubt. In a lasting overload, another put makes better use of the room.
@@ -133,7 +136,7 @@ func (b *backlog) awaitRoom(ctx context.Context, p *place, deadline time.Time) (
 			return s, nil
 		}
 		// Any progress is worth a look, as the size grows with it.
-		if err := s.mark.WaitUntil(ctx, s.done+1, deadline); err != nil && s.mark.Err() == nil {
+		if err := s.mark.WaitUntil(ctx, s.done+1, deadline); err != nil && !s.hasEnded() {
 			return s, err
 		}
 	}
@@ -153,14 +156,14 @@ func (b *backlog) refuse(e *entry) {
 func (b *backlog) awaitOwnRoom(ctx context.Context, bytes int, deadline time.Time) error {
 	for !b.isFree() {
 		s := b.look()
-		if !s.isFull() && b.line.isEmpty() || s.mark.Err() != nil {
+		if !s.isFull() && b.line.isEmpty() || s.hasEnded() {
 			return nil
 		}
 		from, granted := b.takeOwnCredit(s, bytes)
 		if granted {
 			return nil
 		}
-		if err := s.mark.WaitUntil(ctx, from, deadline); err != nil && s.mark.Err() == nil {
+		if err := s.mark.WaitUntil(ctx, from, deadline); err != nil && !s.hasEnded() {
 			return err
 		}
 	}
