@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
@@ -44,6 +45,13 @@ func TestWhatACrashLeaves(t *testing.T) {
 			testkit.Must(t, err)
 			c.Set(checkpoint.Confirm, end+5000)
 			testkit.Must(t, c.Write())
+		}},
+		{"an epoch began before a flush", "tandem/lineage", func(t *testing.T, fsys *memfs.FS, end int64) {
+			history := epochs.History{{Epoch: 1, ID: 7}, {Epoch: 2, Start: end + 5000, ID: 8}}
+			data, err := epoch.Lineage{Role: epoch.RoleSyncMaster, Epochs: history, WasWritable: true}.MarshalText()
+			testkit.Must(t, err)
+			testkit.Must(t, durable.MkdirAll(fsys, "/s/tandem"))
+			testkit.Must(t, durable.WriteChecked(fsys, "/s/tandem/lineage", data))
 		}},
 	} {
 		for _, clean := range []bool{false, true} {

@@ -251,15 +251,19 @@ func (f *folderChecker) checkSavedState() error {
 	if err := f.checkLineageDurableEnd(l.DurableEnd, end); err != nil {
 		return err
 	}
-	for _, e := range l.Epochs {
-		if l.WasWritable && e.Start > max(end, f.state.flushedEnd) {
-			if err := f.reportDamage(lineageFile, "this node began epoch %d at %d, behind the end of the log at %d",
-				e.Epoch, e.Start, end); err != nil {
-				return err
-			}
-		}
+	e := l.Epochs.Last()
+	if !l.WasWritable || e.Start <= max(end, f.state.flushedEnd) {
+		return nil
 	}
-	return nil
+	// An elected master does not flush first, so a loss of power may take bytes from before its epoch.
+	x := check.Finding{
+		Kind: check.BadFile, File: lineageFile, Harmless: !f.report.CleanStop,
+		Detail: fmt.Sprintf("this node began epoch %d at %d, behind the end of the log at %d", e.Epoch, e.Start, end),
+	}
+	if x.Harmless {
+		x.Detail += ": the next start fetches from the other nodes what was not flushed"
+	}
+	return f.reportFinding(x)
 }
 
 // checkLineageDurableEnd compares the end that the epoch history records with the log's end. A crash just after a
