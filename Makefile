@@ -193,7 +193,8 @@ REPLAY ?= 1
 
 # The same command resumes an interrupted run.
 # Variables: SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby,5x3 FORM=broker,services DURATION=10m
-#   FAULTS=kill,hang ORDINARY=1 DISTANCE=far FORCED=1 TWICE=1 REPLAY=0
+#   FAULTS=kill,hang ORDINARY=1 DISTANCE=far OVERLOAD=1 FORCED=1 TWICE=1 REPLAY=0
+# OVERLOAD=1 plays only overload runs, and OVERLOAD=0 none. Otherwise one run in five is one, unless FAULTS is set.
 # The changed runtime has all packages compiled anew.
 .PHONY: simulate
 simulate: ## Run whole clusters under faults on a simulated network, disks and clock.
@@ -202,7 +203,8 @@ simulate: ## Run whole clusters under faults on a simulated network, disks and c
 	  go test -c -vet=off -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
-	  $(if $(filter 1,$(ORDINARY)),-ordinary) -distance $(or $(DISTANCE),mixed)
+	  $(if $(filter 1,$(ORDINARY)),-ordinary) -distance $(or $(DISTANCE),mixed) \
+	  -overload $(or $(OVERLOAD),$(if $(FAULTS)$(filter 0,$(REPLAY)),0,mixed))
 
 # It then adds a broker group, and takes 10 minutes in all.
 # Variables: BROKERS=1,5,20 TOPICS=1000

@@ -39,6 +39,8 @@ type impact struct {
 	// elections and pauses bound the new epochs of each broker group, and its time without a confirmed put.
 	elections map[*world.Group]int
 	pauses    map[*world.Group]time.Duration
+	// queued is how long a put may also wait behind a load.
+	queued time.Duration
 	// down are the broker groups whose layout does not bear the step, so that they wait for its end.
 	down []*world.Group
 	// The machines had a master, a proxy, and a proxy that the routes of classic clients may name.

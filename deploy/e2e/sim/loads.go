@@ -38,10 +38,14 @@ const (
 
 // playLoads reports whether the cluster has recovered. The tiny maxLogSize and quota of some runs have no room for them.
 func (r *run) playLoads(ctx context.Context) bool {
-	if !r.conditions.far || r.world.Retention || r.world.Quota {
-		return true
+	var steps []step
+	switch {
+	case r.Overload:
+		steps = r.overload.steps()
+	case r.conditions.far && !r.world.Retention && !r.world.Quota:
+		steps = []step{{rushTopic, (*episode).rush}, {backlogTopic, (*episode).readBacklog}}
 	}
-	for _, s := range []step{{rushTopic, (*episode).rush}, {backlogTopic, (*episode).readBacklog}} {
+	for _, s := range steps {
 		play := (*episode).playLoad
 		if r.Ordinary {
 			play = (*episode).playStep

@@ -49,7 +49,7 @@ func (r *run) lastRecordOf(m *world.Machine) judge.Record {
 
 // checkHasRecord demands that a record is in a node's log.
 func (r *run) checkHasRecord(m *world.Machine, want judge.Record) {
-	records, _ := readRecords(m.Disk(), want.Offset, make([]byte, world.LogFileSize))
+	records, _ := readRecords(m.Disk(), want.Offset, make([]byte, r.world.FileSize()))
 	if len(records) == 0 || records[0].Sum != want.Sum {
 		r.reportf(judge.Lost, "%s has lost the record at %d", m.Name, want.Offset)
 	}

@@ -114,7 +114,7 @@ func (e *episode) playStep(ctx context.Context, s step) bool {
 		begun, pause := e.countEpochs(ctx, g)-epochs[g], e.now.viewOf(g).longestPause
 		e.logFault("run", "%s has begun %d epochs, and has paused for %v", g.Name, begun, pause.Round(time.Millisecond))
 		e.report(judge.CheckElections(g.Name, s.name, begun, cost.elections[g])...)
-		bound := max(cost.pauses[g], plannedPause)
+		bound := max(cost.pauses[g], plannedPause) + cost.queued
 		if cost.pauses[g] > 0 || cost.elections[g] > 0 {
 			bound += e.conditions.changeDelay()
 		}

@@ -36,6 +36,8 @@ type Options struct {
 	Ordinary bool
 	// Brief shortens the waits for clients on an ordinary day, for a cluster that takes long to simulate.
 	Brief bool
+	// Overload ends the run with loads that a link or the disks cannot carry.
+	Overload bool
 	// Faults names the kinds of faults, or the steps of an ordinary day, that are played; empty: all.
 	Faults []string
 	// AtOnce limits the faults of an episode; 0: four.
@@ -56,6 +58,8 @@ type run struct {
 	history    *judge.History
 	now        *situation
 	conditions conditions
+	// overload is nil unless this is an overload run.
+	overload *overloadPlan
 	// disasters are those that the run may play. The one whose turn is next comes first.
 	disasters []disaster
 	// longArchive says that the run has an archive, and is at least a longRun.
@@ -123,7 +127,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r := &run{
 		Options: o, timeline: newTimeline(o.Timeline), history: judge.New(),
 		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), transcripts: map[string]*transcript{},
-		restorer: newRestorer(), cases: chooseCases(o, stream.Sum64()), conditions: chooseConditions(o, stream.Sum64()),
+		cases: chooseCases(o, stream.Sum64()), conditions: chooseConditions(o, stream.Sum64()),
 	}
 	archive := o.Layout.Standby || archives(o.Seed, stream.Sum64())
 	r.longArchive = archive && o.Duration >= longRun && !o.Ordinary
@@ -157,8 +161,11 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		cluster.Named, cluster.LocalRoutes, cluster.Retention = true, false, false
 		cluster.Spans, cluster.WitnessSync = nil, 0
 	}
+	if err := r.planOverload(&cluster, stream.Sum64()); err != nil {
+		return nil, err
+	}
 	r.world = world.New(cluster)
-	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
+	r.now, r.clients, r.restorer = newSituation(r.world), r.world.Net.NewHost(), newRestorer(r.world)
 	r.ownHours, r.disasters = r.chooseRetentions(), r.chooseDisasters()
 	r.logSettings()
 	r.applyConditions()

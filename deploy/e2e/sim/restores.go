@@ -51,9 +51,9 @@ type restorer struct {
 	oldestNeeds map[*world.Group]judge.Record
 }
 
-func newRestorer() *restorer {
+func newRestorer(w *world.World) *restorer {
 	return &restorer{
-		buffer: make([]byte, world.LogFileSize),
+		buffer: make([]byte, w.FileSize()),
 		last:   map[*world.Machine]judge.Record{}, oldest: map[*world.Group]time.Time{},
 		filled: machineSet{}, forced: map[string]int64{}, inherited: map[string]int64{},
 		oldestNeeds: map[*world.Group]judge.Record{},
@@ -163,7 +163,7 @@ func (r *run) checkRestores(ctx context.Context, g *world.Group) (toEnd judge.Re
 		restored, err := r.restore(ctx, snapshot, g, epoch, to)
 		var folder judge.Restore
 		if err == nil {
-			folder, err = readRestored(restored, to)
+			folder, err = readRestored(restored, to, r.world.FileSize())
 		}
 		when := "the end"
 		if !to.IsZero() {
@@ -322,12 +322,12 @@ var (
 	queueStart   = regexp.MustCompile(`(?m)^(\d+) \d+ (\d+) (\S+)$`)
 )
 
-func readRestored(from world.Restored, to time.Time) (judge.Restore, error) {
+func readRestored(from world.Restored, to time.Time, fileSize int) (judge.Restore, error) {
 	r := judge.Restore{
 		Broker: from.Broker, To: to, Tables: from.TablesTime, TablesEnd: from.TablesEnd, End: from.End,
 		Starts: map[judge.Queue]int64{}, Offsets: map[string][]judge.Place{}, Topics: map[string]bool{},
 	}
-	r.Records, r.Reached = readRecords(from.Disk, from.First, make([]byte, world.LogFileSize))
+	r.Records, r.Reached = readRecords(from.Disk, from.First, make([]byte, fileSize))
 	var failed error
 	find := func(file string, pattern *regexp.Regexp) [][]string {
 		text, err := durable.ReadFile(from.Disk, path.Join(world.Folder, file))

@@ -25,6 +25,7 @@ var (
 	faultNames = flag.String("faults", "", "the kinds of faults, with commas; empty: all")
 	ordinary   = flag.Bool("ordinary", false, "play an ordinary day, whose steps -faults names")
 	brief      = flag.Bool("brief", false, "shorten the waits for clients on an ordinary day")
+	overload   = flag.Bool("overload", false, "end the run with an overload")
 	resultFile = flag.String("result", "", "a file for the result, as JSON")
 )
 
@@ -81,6 +82,7 @@ func TestSeed(t *testing.T) {
 		t.Skip("it needs -seed")
 	}
 	o := Options{Seed: *seed, Duration: *duration, Ordinary: *ordinary, Brief: *brief, Timeline: os.Stdout}
+	o.Overload = *overload
 	o.Faults = strings.FieldsFunc(*faultNames, func(r rune) bool { return r == ',' })
 	var err error
 	if o.Distance, err = FindDistance(*distance); err != nil {

@@ -70,12 +70,18 @@ const (
 	ClientStalls Check = "client-stalls"
 	// Noticed: a send has failed, or a client has paused, in an event that applications must not notice.
 	Noticed Check = "noticed"
+	// Collapse: an overloaded broker group confirms too little of what it could carry.
+	Collapse Check = "collapse"
+	// CrowdedOut: a light producer is not served beside the producers that cause an overload.
+	CrowdedOut Check = "crowded-out"
+	// NeedlessRefusal: a send is refused as busy, although the load is below the capacity on average.
+	NeedlessRefusal Check = "needless-refusal"
 	// NeedlessElection: a broker group has begun more epochs than a single fault or planned step explains.
 	NeedlessElection Check = "needless-election"
 	// StatusWrong: the status reports no problem while puts fail, or a failover that does not come. Or it does not
 	// name a disaster.
 	StatusWrong Check = "status-wrong"
-	// NoRecovery: all faults are healed, and the status still reports a problem.
+	// NoRecovery: all faults are healed, and the status still reports a problem. Or sends still fail after an overload.
 	NoRecovery Check = "no-recovery"
 	// LagStays: the producers have stopped, and a group keeps lag.
 	LagStays Check = "lag-stays"

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -232,6 +233,6 @@ func (a *Apps) noteEnd(group string) {
 
 // IDOf returns the id of the message that has this body.
 func IDOf(body []byte) string {
-	id, _, _ := strings.Cut(string(body), " ")
-	return id
+	id, _, _ := bytes.Cut(body, []byte(" "))
+	return string(id)
 }

@@ -26,6 +26,7 @@ func main() {
 	flag.StringVar(&s.faults, "faults", "", "the kinds of faults, with commas; empty: all")
 	flag.BoolVar(&s.ordinary, "ordinary", false, "play ordinary days, whose steps -faults names")
 	flag.StringVar(&s.distance, "distance", string(sim.Mixed), "near, far, or mixed: half of the runs are far")
+	flag.StringVar(&s.overload, "overload", mixed, "1: all runs have an overload; 0: none; mixed: one in five")
 	twice := flag.Bool("twice", false, "play each run again, and demand the same history")
 	forced := flag.Int("forced", 0, "fail if the runs have played fewer forced promotions")
 	seeds := flag.String("seeds", "1", "seeds and ranges of them, such as 1-20,35")
@@ -38,6 +39,9 @@ func main() {
 	jobs, err := plan(*seeds, *layouts, *forms)
 	if err == nil {
 		_, err = sim.FindDistance(s.distance)
+	}
+	if err == nil {
+		err = markOverloads(jobs, s.overload)
 	}
 	var outcomes, repeats []outcome
 	if err == nil {
@@ -65,6 +69,7 @@ type series struct {
 	program, dir string
 	faults       string
 	distance     string
+	overload     string
 	duration     time.Duration
 	ordinary     bool
 }
@@ -75,7 +80,7 @@ func (s series) playAll(ctx context.Context, jobs []job, parallel int) (outcomes
 	if err != nil {
 		return nil, err
 	}
-	sum := sha256.Sum256(fmt.Append(program, s.faults, s.ordinary, s.distance))
+	sum := sha256.Sum256(fmt.Append(program, s.faults, s.ordinary, s.distance, " ", s.overload))
 	s.dir = filepath.Join(s.dir, fmt.Sprintf("%.4x-%v", sum, s.duration))
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
 		return nil, err

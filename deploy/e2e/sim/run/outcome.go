@@ -69,7 +69,7 @@ func (s series) play(ctx context.Context, j job) (outcome, error) {
 	cmd := exec.CommandContext(ctx, s.program, "-test.run", "^TestSeed$",
 		"-seed", fmt.Sprint(j.Seed), "-layout", j.Layout, "-form", string(j.Form), "-duration", s.duration.String(),
 		"-faults", s.faults, fmt.Sprint("-ordinary=", s.ordinary), "-distance", s.distance,
-		"-result", result, "-test.timeout", (s.duration + spareTime).String())
+		fmt.Sprint("-overload=", j.Overload), "-result", result, "-test.timeout", (s.duration + spareTime).String())
 	// A bubble gains little from a second core, and much from fewer collections.
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400"), timeline, timeline
 	ended := cmd.Run()

@@ -6,23 +6,41 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/sim"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 )
 
 const (
 	everything = "all"
+	mixed      = "mixed"
 	maxSeeds   = 100_000
 )
 
 // job is one run.
 type job struct {
-	Seed   uint64
-	Layout string
-	Form   world.Form
+	Seed     uint64
+	Layout   string
+	Form     world.Form
+	Overload bool
 }
 
 func (j job) String() string {
-	return fmt.Sprintf("seed %d, layout %s, form %s", j.Seed, j.Layout, j.Form)
+	text := fmt.Sprintf("seed %d, layout %s, form %s", j.Seed, j.Layout, j.Form)
+	if j.Overload {
+		text += ", -overload"
+	}
+	return text
+}
+
+// markOverloads makes overload runs of all jobs ("1"), of none ("0"), or of one in five ("mixed").
+func markOverloads(jobs []job, which string) error {
+	if which != "0" && which != "1" && which != mixed {
+		return fmt.Errorf("the overload %q is none of 0, 1 and %s", which, mixed)
+	}
+	for i, j := range jobs {
+		jobs[i].Overload = which == "1" || which == mixed && sim.IsOverloadRun(j.Seed, j.Layout, j.Form)
+	}
+	return nil
 }
 
 // plan lists the runs by their seeds, so that a series that is interrupted has played all layouts alike.
@@ -36,7 +54,7 @@ func plan(seedList, layoutList, formList string) (jobs []job, _ error) {
 	for _, seed := range seeds {
 		for _, layout := range layouts {
 			for _, form := range forms {
-				jobs = append(jobs, job{seed, layout.Name, form})
+				jobs = append(jobs, job{Seed: seed, Layout: layout.Name, Form: form})
 			}
 		}
 	}

@@ -12,8 +12,9 @@ import (
 )
 
 func TestPlan(t *testing.T) {
+	at := func(seed uint64) job { return job{Seed: seed, Layout: "sync", Form: "broker"} }
 	jobs, err := plan("7,1-2,2", "sync,sync", "broker")
-	if want := []job{{7, "sync", "broker"}, {1, "sync", "broker"}, {2, "sync", "broker"}}; !slices.Equal(jobs, want) {
+	if want := []job{at(7), at(1), at(2)}; !slices.Equal(jobs, want) {
 		t.Errorf("the plan is %v, with the error %v; want %v", jobs, err, want)
 	}
 	for _, tc := range []struct{ seeds, layouts, forms, want string }{
@@ -26,6 +27,22 @@ func TestPlan(t *testing.T) {
 		if _, err := plan(tc.seeds, tc.layouts, tc.forms); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%+v: the error is %v", tc, err)
 		}
+	}
+}
+
+func TestOverloadRuns(t *testing.T) {
+	jobs, err := plan("1-10", "3,5,witness,mutual,sync", "all")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for which, want := range map[string]int{"0": 0, "1": 100, mixed: 20} {
+		err := markOverloads(jobs, which)
+		if got := len(slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return !j.Overload })); got != want {
+			t.Errorf("%q gives %d overload runs, with the error %v; want %d", which, got, err, want)
+		}
+	}
+	if markOverloads(jobs, "yes") == nil {
+		t.Error("a wrong value is accepted")
 	}
 }
 
@@ -74,7 +91,7 @@ func TestASeriesGoesOnWhereItHasEnded(t *testing.T) {
 
 func TestHistoriesAreCompared(t *testing.T) {
 	with := func(seed, digest uint64) outcome {
-		return outcome{job: job{seed, "3", "broker"}, Result: sim.Result{Digest: digest}}
+		return outcome{job: job{Seed: seed, Layout: "3", Form: "broker"}, Result: sim.Result{Digest: digest}}
 	}
 	first := []outcome{with(1, 10), with(2, 20), with(3, 0)}
 	var text strings.Builder

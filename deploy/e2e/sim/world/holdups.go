@@ -64,6 +64,18 @@ func (m *Machine) SetSyncTime(d time.Duration) {
 	m.syncTime = d
 }
 
+// SetDiskRate lets the syncs on each of the machine's disks write so many bytes a second; 0: any number. That is no
+// fault. It needs Options.Overload.
+func (m *Machine) SetDiskRate(rate int) {
+	defer m.w.lock()()
+	m.diskRate = int64(rate)
+	for _, s := range m.Services {
+		if s.process != nil {
+			s.process.disk.SetRate(m.diskRate)
+		}
+	}
+}
+
 // SlowDisk makes each sync take up to that much longer, until mend is called.
 func (s *Service) SlowDisk(most time.Duration) (mend func()) {
 	change := func(by time.Duration) {

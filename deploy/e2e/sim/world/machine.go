@@ -31,6 +31,8 @@ type Machine struct {
 	clockError time.Duration
 	// syncTime is the least time of a sync on its disks.
 	syncTime time.Duration
+	// diskRate is the bytes a second that each of its disks writes; 0: there is no limit.
+	diskRate int64
 	// alias is another machine's address that leads to this machine when its own processes dial it. It may be zero.
 	alias netip.Addr
 	// stale is the former address to which its name still leads. It is zero while the name is correct.

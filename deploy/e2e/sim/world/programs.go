@@ -39,6 +39,14 @@ const (
 	MaxLogSize  = 4 * LogFileSize
 )
 
+// FileSize returns the bytes of a file of the log, without Options.LargeMessages.
+func (w *World) FileSize() int {
+	if w.Overload {
+		return 4 << 20
+	}
+	return LogFileSize
+}
+
 // MaxLogAge is fileReservedTime with Options.AgeLimit.
 const MaxLogAge = 72 * time.Hour
 
@@ -160,7 +168,7 @@ func (w *World) archiveKeys(m *Machine) []string {
 // storageKeys are the storage's keys in both forms. Files are small, so that a run has many of them.
 func (w *World) storageKeys(m *Machine) []string {
 	keys := []string{
-		key("mappedFileSizeCommitLog", LogFileSize), "mappedFileSizeConsumeQueue=4000", "mappedFileSizeTimerLog=16KiB",
+		key("mappedFileSizeCommitLog", w.FileSize()), "mappedFileSizeConsumeQueue=4000", "mappedFileSizeTimerLog=16KiB",
 		"maxMessageSize=16KiB", "dedupMemory=1MiB", key("ha.masterRole", w.masterRole()),
 		key("ha.required", max(w.Layout.Required, 1)),
 	}
@@ -179,6 +187,12 @@ func (w *World) storageKeys(m *Machine) []string {
 	}
 	if w.LargeMessages {
 		keys = append(keys, "mappedFileSizeCommitLog=16MiB", "maxMessageSize=4MiB")
+	}
+	if w.Overload {
+		keys = append(keys, "maxMessageSize=512KiB", "mappedFileSizeConsumeQueue=40000")
+	}
+	if w.BoundsUnflushed {
+		keys = append(keys, "maxUnflushedTime=1s")
 	}
 	if w.SyncFlush {
 		keys = append(keys, "flushDiskType=SYNC_FLUSH")

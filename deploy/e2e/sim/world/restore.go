@@ -124,15 +124,15 @@ func FirstOffset(disk vfs.FS) (first int64, exists bool) {
 }
 
 // ReadLog returns the bytes of the log on a disk from an offset to the end of that file; none if it lacks the file. It
-// uses a buffer of LogFileSize.
+// uses a buffer that has the size of a file.
 func ReadLog(disk vfs.FS, from int64, buffer []byte) []byte {
-	within := from % LogFileSize
+	within := from % int64(len(buffer))
 	f, err := disk.OpenFile(path.Join(LogFolder, fmt.Sprintf("%020d", from-within)), os.O_RDONLY, 0)
 	if err != nil {
 		return nil
 	}
 	defer f.Close() //nolint:errcheck // only read
-	n, err := f.ReadAt(buffer[:LogFileSize-within], within)
+	n, err := f.ReadAt(buffer[:len(buffer)-int(within)], within)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -50,6 +51,7 @@ type process struct {
 	service    *Service
 	sockets    *simnet.Sockets
 	goroutines replay.Process
+	disk       *testkit.SlowDisk // nil without Options.Overload
 	terminate  context.CancelFunc
 	gone       chan struct{} // is closed when it has exited, or was killed
 
@@ -102,6 +104,10 @@ func (s *Service) start(ctx context.Context) *process {
 		Network: network.New(processSockets{aliased{p.sockets, m.alias, m.Host.Addr}, p}), FS: s.disk,
 		BootID:    func(string) string { return bootID },
 		Addresses: func() []netip.Prefix { return []netip.Prefix{netip.PrefixFrom(m.Host.Addr, 24)} },
+	}
+	if m.w.Overload {
+		p.disk = testkit.NewSlowDisk(s.disk, m.diskRate)
+		machine.FS = p.disk
 	}
 	var spans io.Writer
 	if m.w.Spans != nil {

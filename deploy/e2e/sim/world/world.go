@@ -31,6 +31,10 @@ type Options struct {
 	Expiry bool
 	// LargeMessages allows messages of the default maxMessageSize, in larger files.
 	LargeMessages bool
+	// Overload allows messages of 512 KiB, in files of 4 MiB, and lets disks have a rate.
+	Overload bool
+	// BoundsUnflushed sets maxUnflushedTime to a second.
+	BoundsUnflushed bool
 	// Quota limits the rate to a slave that lacks a file of the log, to one file a second.
 	Quota bool
 	// LocalRoutes has each proxy name itself in the routes of classic clients.
