@@ -42,6 +42,7 @@ type Finding struct {
 	BeyondLog bool
 	// Offset is where the bad record, or the unit's record, begins. End is where the next valid record begins.
 	Offset, End int64
+	RecordSize  int64  // the size that a bad record declares, or 0
 	FaultyField string // the field at fault; empty where there is none
 	Detail      string // describes the actual and the expected value
 

@@ -213,6 +213,9 @@ func (w *walk) skipDamage(ctx context.Context, bad *record.CorruptError) (done b
 	from := w.offset + 1
 	if bad != nil {
 		f.FaultyField, f.Detail = bad.Field, bad.Error()
+		if f.RecordSize, err = w.declaredSize(ctx); err != nil {
+			return true, err
+		}
 		if bad.Size > 0 && bad.Field != "physicalOffset" {
 			from = w.offset + int64(bad.Size)
 			if ok, err := w.looksLikeRecord(ctx, from); ok || err != nil {

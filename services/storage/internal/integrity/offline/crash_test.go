@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -93,6 +94,25 @@ func TestAHoleIsWhatTheNextStartMakesOfIt(t *testing.T) {
 		if kept := rec.End == end; kept != (run == "boot") || len(about) != 1 ||
 			about[0].Harmless == kept || r.DamageCount > 0 != kept {
 			t.Errorf("%s: the start has kept %t: %+v", run, kept, found)
+		}
+	}
+}
+
+// A slave's flush may end within a record. A hole in the rest of it is no damage, and the next start truncates there.
+func TestAHoleInTheRecordAtTheFlushedEnd(t *testing.T) {
+	src := some()
+	second := record.Claims(src)
+	flushed, third := second+100, second+record.Claims(src[second:])
+	for hole, harmless := range map[int]bool{flushed: true, third - 20: true, 100: false} {
+		fsys, l := slave(t, func(int) int { return flushed })
+		testkit.Must(t, l.Close(false))
+		const file = "/s/commitlog/00000000000000000000"
+		testkit.PatchFile(t, fsys, file, 0, src[:fileSize/2])
+		testkit.PatchFile(t, fsys, file, int64(hole), make([]byte, 20))
+		r, found := inspect(t, fsys, "/s")
+		if about := findingsAbout(found, ""); len(about) == 0 || about[0].Harmless != harmless ||
+			r.DamageCount > 0 == harmless {
+			t.Errorf("a hole at %d: %+v", hole, found)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (f *folderChecker) reportFinding(x check.Finding) error {
 	if x.BeyondLog && (!f.report.CleanStop || f.state.queueSummary == nil) {
 		x.Harmless = true // the queues were ahead of a log that has lost its end: the next start truncates them
 	}
-	if x.Kind == check.BadRecord && !f.report.CleanStop && f.state.writtenByTandem && x.Offset >= f.state.flushedEnd &&
+	if x.Kind == check.BadRecord && !f.report.CleanStop && f.state.writtenByTandem && f.isUnflushed(x) &&
 		!slices.Contains(f.log.unreadableRanges, x) {
 		x.Harmless = !f.sameBoot
 		x.Detail += "; it was not durable yet: "
@@ -107,6 +107,11 @@ func (f *folderChecker) reportFinding(x check.Finding) error {
 		f.report.DamageCount++
 	}
 	return f.opts.OnFinding(x)
+}
+
+// isUnflushed reports whether a bad record was not yet durable as a whole. A slave's flush may end within a record.
+func (f *folderChecker) isUnflushed(x check.Finding) bool {
+	return x.Offset >= f.state.flushedEnd || min(x.Offset+x.RecordSize, x.End) > f.state.flushedEnd
 }
 
 func (f *folderChecker) reportDamage(file, format string, args ...any) error {
