@@ -99,7 +99,8 @@
 //   - The configurations mostly have host names. A service's lookup takes up to 6 s, from the start or from the
 //     cluster's first healthy moment on.
 //
-// Unless it has retention or limits catch-ups, a far run ends with two loads beside the other applications:
+// Unless it has retention, limits catch-ups or is an overload run, a far run ends with two loads beside the other
+// applications:
 //
 //   - `rush`: A classic producer makes 200 asynchronous sends a second to one queue. Meanwhile the proxies' connections
 //     are reset, or the master hands over, crashes or has a false death. Only the last may fail a send, and none that
@@ -114,6 +115,39 @@
 //   - A broker group's pause after a `crash`, a `silence` or an ordinary step grows by 10 round trips between its nodes,
 //     4 to its witness, and 22 syncs. A switch of sites gets 10 round trips to the standby, and 22 syncs.
 //   - The 3 s of `noticed` grow by 4 round trips on the whole way from a client to a slave, and 2 syncs.
+//
+// # Overload
+//
+// For each seed, one in five combinations of layout and form is an overload run, in the full simulation and on an
+// ordinary day. `OVERLOAD=1` makes all runs such runs. There is none with `OVERLOAD=0`, and by default none with FAULTS,
+// REPLAY=0 or many broker groups. The flag `-overload` plays one, and a short duration comes to its loads soon:
+//
+//	bin/sim.test -test.run Seed -overload -seed 6 -layout sync -form services -duration 1s
+//
+// Such a run has log files of 4 MiB, and neither retention, limited catch-ups nor local routes. It takes up to 30 s of
+// CPU time more than another run, and up to 2 GB of memory. The seed chooses these things:
+//
+//   - The bottleneck carries 2 or 3 MB/s. It is each link between the nodes of a broker group, or each node's disk.
+//     `SYNC_FLUSH` or `maxUnflushedTime: 1s` makes the disk a limit. The clients' links have no limit meanwhile.
+//   - One to six asynchronous producers of one or both protocols send messages of 2 to 300 KiB, without retries.
+//   - In half of the runs, the overload meets one step of an ordinary day: `promote`, or with failover also
+//     `master-crash`, `master-silence`, `master-restart`, `crash`, or the freeze of a slave.
+//
+// The run ends with two loads, in either order. A classic consumer reads their messages, a light producer of each
+// protocol sends to another topic, and the other applications go on with all their checks. Before and after each peak,
+// the producers offer 0.3 of the capacity.
+//
+//   - `overload`: They offer 1.5 to 5 times the capacity for 20 s. From 5 s after its beginning, or after the pause that
+//     its step explains, 0.8 of the capacity must be confirmed within the clients' 3 s, or 0.5 with a step (`collapse`).
+//     The light producers must have 98 % of their sends confirmed (`crowded-out`), and the consumer must get each
+//     message within 3 s (`client-stalls`). From 3 s after the end no send may fail (`no-recovery`). Without a step,
+//     the status must name the link or the disk (`status-wrong`).
+//   - `bursts`: Twice they offer two seconds' work within 0.2 s, and by seed the master hands over meanwhile. No send
+//     may be refused as busy (`needless-refusal`). Without a handover, none may fail (`noticed`).
+//
+// In both loads a confirmed message must be stored (`lost`), one that was refused as busy must not (`phantom`), and
+// none may be stored twice (`stored-twice`). On an ordinary day, the probes of `group-stalls` may wait 2 s longer. The
+// simulated processor is never a limit. CI plays two overload runs.
 //
 // # Checks
 //

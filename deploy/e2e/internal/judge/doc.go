@@ -18,6 +18,8 @@
 //   - the answers to numbered puts or appends (`failover`, `ledgerfaults`, `demo`): lost, stored twice, misplaced,
 //     stored although refused; readers that skip or repeat.
 //   - delayed and transactional messages (`scale`, `failover`, `interop`): lost, early, stored twice, uncommitted.
+//   - the answers to the sends of an overload or of bursts (sim): the confirmed share of the capacity, the light
+//     producer's and the consumer's service, needless refusals; lost, stored twice, stored although refused as busy.
 //   - all events of a cluster (sim): the checks that package sim lists.
 //
 // The loads that measure speed only count their messages. `parity` and the scenarios of `clients` compare what an
@@ -94,6 +96,8 @@
 //     calls time out, but nothing fails over.
 //   - service for each client while faults last that have touched all proxies, or more nodes than the layout bears.
 //     Reason: a node that was away may lack topics.
+//   - service for the clients of an overload, if a machine with a proxy falls silent meanwhile. Reason: the load is over
+//     before they would leave that proxy (deploy/docs/concepts/failover.md#what-clients-notice).
 //   - an unnoticed restart or loss for classic clients with `classic.routes: local`. Reason: the manual says that
 //     their sends can fail.
 //   - an unnoticed isolated slave, for a client that starts, or after 2 minutes. Reason: a known limit

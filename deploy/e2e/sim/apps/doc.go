@@ -19,8 +19,8 @@
 // and subscribes to sessions and gives them up, also with offset options and while its client lists its subscriptions.
 // The producers turn from one session to the next, so that lite topics expire and their names are used again.
 //
-// Rush and ReadBacklog are short, heavy loads with topics of their own. They return what they see, and keep it out of
-// the history.
+// Rush, ReadBacklog and Offer are short, heavy loads with topics of their own. They return what they see, and keep it
+// out of the history. The classic clients of Offer read their routes each second.
 //
 // What this package does not do: it leaves out the waits of real clients that no server can shorten. These are gRPC's
 // long pauses between attempts to connect, its wait for a frozen address, and the lock that the classic Go client holds

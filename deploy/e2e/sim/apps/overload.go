@@ -73,10 +73,10 @@ func (a *Apps) Offer(ctx context.Context, l Load, patience time.Duration) judge.
 	runUntil(ctx, func(ctx context.Context) { o.consume(ctx, a) }, func() {
 		var all sync.WaitGroup
 		for n, s := range l.Senders {
-			all.Go(func() { o.produce(ctx, client{Apps: a, name: fmt.Sprint(l.Topic, "-", n)}, s, false) })
+			all.Go(func() { o.produce(ctx, a, n, s, false) })
 		}
 		for n, s := range []Sender{{true, lightSize}, {false, lightSize}} {
-			all.Go(func() { o.produce(ctx, client{Apps: a, name: fmt.Sprint(l.LightTopic, "-", n)}, s, true) })
+			all.Go(func() { o.produce(ctx, a, n, s, true) })
 		}
 		all.Wait()
 		time.Sleep(patience)
@@ -87,10 +87,11 @@ func (a *Apps) Offer(ctx context.Context, l Load, patience time.Duration) judge.
 	return o.sends
 }
 
-// schedule returns the times of a producer's sends, counted from the beginning of the load.
-func (o *offering) schedule(s Sender, isLight bool) (times []time.Duration) {
+// schedule returns the times of a producer's sends, counted from the beginning of the load. The senders take turns,
+// so that the rounding to whole messages does not add up.
+func (o *offering) schedule(place int, s Sender, isLight bool) (times []time.Duration) {
 	var began time.Duration
-	due := rand.Float64() // How many pauses are left until the next send.
+	due := (float64(place) + 0.5) / float64(len(o.Senders)) // How many pauses are left until the next send.
 	for _, stretch := range o.Stretches {
 		pause := float64(time.Second) * float64((s.Size+recordBytes)*len(o.Senders)) / stretch.Rate
 		if isLight {
@@ -105,11 +106,13 @@ func (o *offering) schedule(s Sender, isLight bool) (times []time.Duration) {
 	return times
 }
 
-func (o *offering) produce(ctx context.Context, c client, s Sender, isLight bool) {
-	topic, open, padding := o.Topic, c.openGRPCSender, bytes.Repeat([]byte{' '}, s.Size)
+func (o *offering) produce(ctx context.Context, a *Apps, place int, s Sender, isLight bool) {
+	topic, padding := o.Topic, bytes.Repeat([]byte{' '}, s.Size)
 	if isLight {
 		topic = o.LightTopic
 	}
+	c := client{Apps: a, name: fmt.Sprint(topic, "-", place)}
+	open := c.openGRPCSender
 	if s.Classic {
 		open = c.openClassicSender
 	}
@@ -117,7 +120,7 @@ func (o *offering) produce(ctx context.Context, c client, s Sender, isLight bool
 	runUntil(ctx, run, func() {
 		var all sync.WaitGroup
 		defer all.Wait()
-		for n, at := range o.schedule(s, isLight) {
+		for n, at := range o.schedule(place, s, isLight) {
 			time.Sleep(time.Until(o.begins.Add(at)))
 			all.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -72,6 +72,9 @@ func (s series) play(ctx context.Context, j job) (outcome, error) {
 		fmt.Sprint("-overload=", j.Overload), "-result", result, "-test.timeout", (s.duration + spareTime).String())
 	// A bubble gains little from a second core, and much from fewer collections.
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400"), timeline, timeline
+	if j.Overload { // Its logs alone take up to a gigabyte.
+		cmd.Env = append(cmd.Env, "GOGC=50")
+	}
 	ended := cmd.Run()
 	if cmd.ProcessState == nil || !cmd.ProcessState.Exited() { // a signal says nothing about the cluster
 		return o, errors.Join(ctx.Err(), ended)
