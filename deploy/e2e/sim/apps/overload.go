@@ -123,7 +123,9 @@ func (o *offering) produce(ctx context.Context, a *Apps, place int, s Sender, is
 		for n, at := range o.schedule(place, s, isLight) {
 			time.Sleep(time.Until(o.begins.Add(at)))
 			all.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+				// A context keeps its children in a map. With the runtime of package replay, a map that has over 7,000
+				// addresses as keys grows until the memory is full.
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 				defer cancel()
 				id := fmt.Sprint(c.name, "-", n)
 				sent := judge.LoadSend{ID: id, Bytes: s.Size + recordBytes, Light: isLight, Sent: time.Now(), Answer: "OK"}
