@@ -119,8 +119,8 @@
 // # Overload
 //
 // For each seed, one in five combinations of layout and form is an overload run, in the full simulation and on an
-// ordinary day. `OVERLOAD=1` makes all runs such runs. There is none with `OVERLOAD=0`, and by default none with FAULTS,
-// REPLAY=0 or many broker groups. The flag `-overload` plays one, and a short duration comes to its loads soon:
+// ordinary day. `OVERLOAD=1` makes all runs such runs. There is none with `OVERLOAD=0`, and by default none with
+// FAULTS, REPLAY=0 or many broker groups. The flag `-overload` plays one. With a short duration its loads come soon:
 //
 //	bin/sim.test -test.run Seed -overload -seed 6 -layout sync -form services -duration 1s
 //
@@ -137,17 +137,18 @@
 // protocol sends to another topic, and the other applications go on with all their checks. Before and after each peak,
 // the producers offer 0.3 of the capacity.
 //
-//   - `overload`: They offer 1.5 to 5 times the capacity for 20 s. From 5 s after its beginning, or after the pause that
-//     its step explains, 0.8 of the capacity must be confirmed within the clients' 3 s, or 0.5 with a step (`collapse`).
-//     The light producers must have 98 % of their sends confirmed (`crowded-out`), and the consumer must get each
-//     message within 3 s (`client-stalls`). From 3 s after the end no send may fail (`no-recovery`). Without a step,
-//     the status must name the link or the disk (`status-wrong`).
+//   - `overload`: They offer 1.5 to 5 times the capacity for 20 s. From 5 s after its beginning, or after the pause
+//     that its step explains, 0.8 of the capacity must be confirmed within the clients' 3 s, or 0.5 with a step
+//     (`collapse`). The light producers must have 98 % of their sends confirmed (`crowded-out`), and the consumer must
+//     get each message within 3 s (`client-stalls`). From 3 s after the end no send may fail (`no-recovery`). In a far
+//     run, these last two times grow like the 3 s of `noticed`. Without a step, the status must name the link or the
+//     disk (`status-wrong`).
 //   - `bursts`: Twice they offer two seconds' work within 0.2 s, and by seed the master hands over meanwhile. No send
 //     may be refused as busy (`needless-refusal`). Without a handover, none may fail (`noticed`).
 //
 // In both loads a confirmed message must be stored (`lost`), one that was refused as busy must not (`phantom`), and
 // none may be stored twice (`stored-twice`). On an ordinary day, the probes of `group-stalls` may wait 2 s longer. The
-// simulated processor is never a limit. CI plays two overload runs.
+// simulated processor is never a limit. CI plays four overload runs.
 //
 // # Checks
 //

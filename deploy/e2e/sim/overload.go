@@ -68,7 +68,8 @@ func chooseOverload(o Options, stream uint64) *overloadPlan {
 	if o.Layout.Required == 0 { // An asynchronous master does not wait for the link.
 		p.limit = diskLimit
 	}
-	protocols, sizes := pick(dice, [][]bool{{true}, {false}, {true, false}}), []int{2 << 10, 16 << 10, 128 << 10, 300 << 10}
+	protocols := pick(dice, [][]bool{{true}, {false}, {true, false}})
+	sizes := []int{2 << 10, 16 << 10, 128 << 10, 300 << 10}
 	if dice.IntN(3) > 0 {
 		sizes = []int{pick(dice, sizes)}
 	}
@@ -151,7 +152,8 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 	if !cost.proxy || cost.how != fallsSilent { // The load is over before a client leaves a silent proxy.
 		e.report(o.Check()...)
 	}
-	if p.meanwhile.name == "" && !(strings.Contains(status, "refuses some sends") && strings.Contains(status, p.limit)) {
+	namesLimit := strings.Contains(status, "refuses some sends") && strings.Contains(status, p.limit)
+	if p.meanwhile.name == "" && !namesLimit {
 		e.reportf(judge.StatusWrong, "the %s has been full for %v, and the status says: %s", p.limit, overloadTime, status)
 	}
 	return cost
@@ -161,7 +163,8 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 func (e *episode) offerBursts(ctx context.Context, g *world.Group) impact {
 	p, cost := e.overload, impact{at: time.Now()}
 	burst, pause := p.stretch(burstTime, float64(burstWork/burstTime)), p.stretch(burstPause, baseLoad)
-	sends := e.offer(ctx, g, burstTopic, []apps.Stretch{p.stretch(leadTime, baseLoad), burst, pause, burst, pause}, func() {
+	stretches := []apps.Stretch{p.stretch(leadTime, baseLoad), burst, pause, burst, pause}
+	sends := e.offer(ctx, g, burstTopic, stretches, func() {
 		if p.promotesInABurst {
 			time.Sleep(pick(e.dice, []time.Duration{0, burstTime + burstPause}) + e.between(0, burstWork))
 			cost = e.promoteSlave(ctx, g)

@@ -284,7 +284,7 @@ func table() map[string]string {
 		"deploy/e2e/sim/replay/overlay":          "internal/must",
 		"deploy/e2e/sim/run":                     "sim internal/judge sim/world",
 		"deploy/e2e/sim/simnet":                  "backoff sim/replay",
-		"deploy/e2e/sim/world":                   "pkg vfs/memfs sim/replay sim/simnet",
+		"deploy/e2e/sim/world":                   "pkg testkit vfs/memfs sim/replay sim/simnet",
 	}
 }
 

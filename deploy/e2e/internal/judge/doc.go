@@ -96,8 +96,8 @@
 //     calls time out, but nothing fails over.
 //   - service for each client while faults last that have touched all proxies, or more nodes than the layout bears.
 //     Reason: a node that was away may lack topics.
-//   - service for the clients of an overload, if a machine with a proxy falls silent meanwhile. Reason: the load is over
-//     before they would leave that proxy (deploy/docs/concepts/failover.md#what-clients-notice).
+//   - service for the clients of an overload, if a machine with a proxy falls silent meanwhile. Reason: the load is
+//     over before they would leave that proxy (deploy/docs/concepts/failover.md#what-clients-notice).
 //   - an unnoticed restart or loss for classic clients with `classic.routes: local`. Reason: the manual says that
 //     their sends can fail.
 //   - an unnoticed isolated slave, for a client that starts, or after 2 minutes. Reason: a known limit
