@@ -132,8 +132,10 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 		p.stretch(leadTime, baseLoad), p.stretch(overloadTime, p.factor), p.stretch(o.Patience+leadTime, baseLoad),
 	}
 	var status string
+	var rose time.Time
 	o.Sends = e.offer(ctx, g, overloadTopic, stretches, func() {
-		o.Settled, o.End = time.Now().Add(settleTime), time.Now().Add(overloadTime)
+		rose = time.Now()
+		o.Settled, o.End = rose.Add(settleTime), rose.Add(overloadTime)
 		if p.meanwhile.name == "" {
 			time.Sleep(overloadTime)
 			defer e.now.lock()()
@@ -144,9 +146,14 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 		cost = p.meanwhile.play(e, ctx, g)
 		o.Settled, o.LeastShare = cost.at.Add(max(cost.pauses[g], plannedPause)+settleTime), leastDisturbedShare
 	})
-	cost.queued = burstWork
+	cost.queued = settleTime
 	if len(o.Sends) == 0 {
 		return cost
+	}
+	// Until the overload has settled, it looks like a burst, and any send may fail (deploy/docs/guides/sizing.md#overload).
+	for _, s := range apps.Streams() {
+		onset := o.Settled.Sub(rose)
+		e.history.Allow(judge.Allowance{Step: overloadTopic, Topic: s.Topic, At: rose, Sends: onset, Waits: onset})
 	}
 	e.logFault("run", "the overload has had %.2f of the capacity confirmed", o.Share())
 	if !cost.proxy || cost.how != fallsSilent { // The load is over before a client leaves a silent proxy.
