@@ -12,13 +12,15 @@ const (
 	// speedUp is the growth of the rate from one period to the next at which a stage still gathers speed, as TCP does
 	// on a long link.
 	speedUp = 1.3
+	// maxSpeedUpTime is for how long a stage may gather speed. Its first sends are then about to run out of time.
+	maxSpeedUpTime = 2 * time.Second
 	// periodsToKnow is how many periods in a row need a long queue before their rate is believed.
 	periodsToKnow = 3
 	// These are the weights of the earlier periods in the recent rate and in the usual rate.
 	keptRecently, keptUsually = 0.75, 0.95
-	// doubt is how much faster than measured a stage may be. A needless refusal loses a send, whereas a needless
-	// admission only delays its refusal.
-	doubt = 1.15
+	// doubt is the time of a measurement that the stage may have lost to a hiccup. A needless refusal loses a send,
+	// whereas a needless admission only delays its refusal.
+	doubt = period / 2
 	// maxPatience bounds the time that a send is taken to have. A storage lets it wait no longer by default.
 	maxPatience = 5 * time.Second
 	// maxExcess bounds the memory of an overload, as time at the stage's rate.
@@ -51,6 +53,7 @@ func (m mean) rate() float64 { return m.work / m.seconds }
 type estimate struct {
 	// longPeriods counts the periods in a row that have had a long queue, until the rate is known.
 	longPeriods int
+	longFor     time.Duration // is the time of all those periods, also before the stage has gathered speed.
 	// recent and usual are the work that the stage does each second while work waits for it.
 	recent, usual mean
 	// excess is the lost work that the stage has not had the spare time for since. It would still be in the queue if
@@ -82,6 +85,9 @@ func (e estimate) after(o observation) estimate {
 		// Large sends make single periods faster, so a rate must also exceed the mean by more than a send.
 		if faster && e.longPeriods > 0 && float64(o.done-e.largest) > e.usual.rate()*o.took.Seconds()*speedUp {
 			e.longPeriods, e.recent, e.usual = 0, mean{}, mean{}
+		}
+		if e.longFor += o.took; e.longFor >= maxSpeedUpTime {
+			e.longPeriods = periodsToKnow
 		}
 		if e.longPeriods++; o.after-o.before > 2*o.done { // A steep overload leaves no time for more evidence.
 			e.longPeriods++
@@ -116,7 +122,7 @@ func (e estimate) inTime(underWay int64, timeLeft time.Duration) bool {
 	if !e.isKnown() {
 		return true
 	}
-	rate := e.bestRate()*doubt + float64(e.largest)/e.usual.seconds
+	rate := e.bestRate() + (e.bestRate()*doubt.Seconds()+float64(e.largest))/e.usual.seconds
 	return float64(underWay-e.largest)+e.excess <= rate*min(timeLeft, maxPatience).Seconds()
 }
 

@@ -16,8 +16,9 @@ const (
 	minUnconfirmed = 1 << 20
 	// uncheckedBytes is how much is appended between two looks at a backlog that is not full.
 	uncheckedBytes = 256 << 10
-	// maxDrainTime bounds the estimate of how long a backlog takes, which a short pause would inflate.
-	maxDrainTime = 2 * backlogTime
+	// maxDrainTime bounds the estimate of how long a backlog takes, which a short pause would inflate. The bound is
+	// doubled for sheddingTime after a put has found no room.
+	maxDrainTime, sheddingTime = 2 * backlogTime, 2 * time.Second
 )
 
 // backlog is the part of an epoch's log that the slaves, or the disk, still lack. It bounds that part by making appends
@@ -36,6 +37,7 @@ type backlog struct {
 	mu         sync.Mutex
 	samples    []backlogSample // are the moves of the watermark within backlogTime, the oldest first.
 	lastSample backlogSample   // may have left that list.
+	olderFull  backlogSample   // is the last full sample that has left it.
 	// The store's own records may take ownCredit bytes without a wait. They get more when ownFrom is worked off.
 	ownCredit, ownFrom int64
 	refusedAt          time.Time // is when a put last found no room.
@@ -65,15 +67,15 @@ func (s backlogState) isFull() bool { return s.lacking >= s.size && !s.hasEnded(
 // drainTime estimates how long the backlog and so many further bytes take. It is 0 if that is unknown. The last put of
 // a burst gets the benefit of the doubt. In a lasting overload, another put makes better use of the room.
 func (s backlogState) drainTime(further int) time.Duration {
-	margin := 0.8
+	margin, most := 0.8, maxDrainTime
 	if s.sheds {
-		margin = 1.25
+		margin, most = 1.25, 2*maxDrainTime
 	}
 	if s.rate == 0 {
 		return 0
 	}
 	seconds := margin * float64(s.lacking+int64(further)) / s.rate
-	return time.Duration(min(seconds, maxDrainTime.Seconds()) * float64(time.Second))
+	return time.Duration(min(seconds, most.Seconds()) * float64(time.Second))
 }
 
 func newBacklog(log Log, progress func() *watermark.Mark, start int64, size func(recent int64) int64) *backlog {
@@ -88,9 +90,12 @@ func (b *backlog) look() backlogState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, s := time.Now(), backlogState{mark: b.progress()}
-	s.done, s.sheds = s.mark.Load(), now.Sub(b.refusedAt) < maxDrainTime
+	s.done, s.sheds = s.mark.Load(), now.Sub(b.refusedAt) < sheddingTime
 	done, end := max(s.done, b.start), b.log.End()
 	for len(b.samples) > 0 && now.Sub(b.samples[0].at) > backlogTime {
+		if b.samples[0].full {
+			b.olderFull = b.samples[0]
+		}
 		b.samples = b.samples[1:]
 	}
 	var recent int64
@@ -99,6 +104,11 @@ func (b *backlog) look() backlogState {
 	}
 	s.lacking, s.size = end-done, b.size(recent)
 	b.addSample(backlogSample{now, done, s.lacking >= s.size})
+	// A very slow disk progresses in steps that are longer than backlogTime.
+	if took := now.Sub(b.olderFull.at); s.sheds && took < sheddingTime {
+		s.rate = float64(done-b.olderFull.done) / took.Seconds()
+		return s
+	}
 	for _, first := range b.samples {
 		if !first.full {
 			continue

@@ -29,7 +29,12 @@ var largeBody = make([]byte, bodySize)
 // thinLink confirms the log at linkRate, except while it is paused, until the test ends.
 func (r *rig) thinLink(t *testing.T) (paused *atomic.Bool) {
 	t.Helper()
-	const every = 10 * time.Millisecond
+	return r.steppingLink(t, 10*time.Millisecond, linkRate)
+}
+
+// steppingLink is thinLink with another rate, and with one step of progress in each period.
+func (r *rig) steppingLink(t *testing.T, every time.Duration, rate float64) (paused *atomic.Bool) {
+	t.Helper()
 	paused = new(atomic.Bool)
 	mark := r.slaves.marks[1]
 	go func() {
@@ -40,7 +45,7 @@ func (r *rig) thinLink(t *testing.T) (paused *atomic.Bool) {
 			case <-tick:
 			}
 			if !paused.Load() {
-				mark.Advance(min(r.log.End(), mark.Load()+linkRate/int64(time.Second/every)))
+				mark.Advance(min(r.log.End(), mark.Load()+int64(rate*every.Seconds())))
 			}
 		}
 	}()
@@ -99,6 +104,16 @@ func TestAMasterAppendsNoMoreThanItCanConfirmInTime(t *testing.T) {
 		}
 		if got := r.Bottleneck(); got != store.NoBottleneck {
 			t.Errorf("the bottleneck of an idle master is %d", got)
+		}
+	})
+}
+
+func TestProgressInLongStepsStillShowsItsRate(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		r := newRig(t, store.Options{SyncMaster: true}, newSlaves(1))
+		r.steppingLink(t, 600*time.Millisecond, linkRate/4)
+		if got := r.offer(t, 1, 12*time.Second); got.inVain.Load() > got.confirmed.Load()/4 {
+			t.Errorf("%d puts are confirmed, and %d are stored in vain", got.confirmed.Load(), got.inVain.Load())
 		}
 	})
 }
