@@ -28,6 +28,8 @@ const (
 	overloadTime, settleTime = 20 * time.Second, 5 * time.Second
 	// So much of the capacity must be confirmed, without and with a fault or a planned step.
 	leastShare, leastDisturbedShare = 0.8, 0.5
+	// flushedShare is the part of a disk that sends get with SYNC_FLUSH. The rest goes to the other files, and to syncs.
+	flushedShare = 0.85
 	// A burst offers burstWork of the bottleneck's time within burstTime. The base load follows for burstPause.
 	burstWork, burstTime, burstPause = 2 * time.Second, 200 * time.Millisecond, 6 * time.Second
 )
@@ -150,9 +152,10 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 	if len(o.Sends) == 0 {
 		return cost
 	}
-	// Until the overload has settled, it looks like a burst, and any send may fail (deploy/docs/guides/sizing.md#overload).
+	// An overload looks like a burst until it has filled the clients' time, and any send may fail then
+	// (deploy/docs/guides/sizing.md#overload).
+	onset := o.Settled.Sub(rose) + time.Duration(float64(requestTime)/(p.factor-1))
 	for _, s := range apps.Streams() {
-		onset := o.Settled.Sub(rose)
 		e.history.Allow(judge.Allowance{Step: overloadTopic, Topic: s.Topic, At: rose, Sends: onset, Waits: onset})
 	}
 	e.logFault("run", "the overload has had %.2f of the capacity confirmed", o.Share())
@@ -170,6 +173,9 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 func (e *episode) offerBursts(ctx context.Context, g *world.Group) impact {
 	p, cost := e.overload, impact{at: time.Now()}
 	burst, pause := p.stretch(burstTime, float64(burstWork/burstTime)), p.stretch(burstPause, baseLoad)
+	if p.limit == diskLimit && p.syncFlush {
+		burst.Rate *= flushedShare
+	}
 	stretches := []apps.Stretch{p.stretch(leadTime, baseLoad), burst, pause, burst, pause}
 	sends := e.offer(ctx, g, burstTopic, stretches, func() {
 		if p.promotesInABurst {
