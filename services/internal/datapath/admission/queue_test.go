@@ -175,8 +175,8 @@ func TestNothingIsRefusedThatWouldBeInTime(t *testing.T) {
 }
 
 func TestAStageThatGathersSpeedSlowlyHidesNoOverload(t *testing.T) {
-	p := &producer{size: 32 << 10, load: during(0, 3, 5, 0)}
-	speed := func(s float64) float64 { return min(1, 0.01*math.Exp2(s*2)) }
+	p := &producer{size: 2 << 10, load: during(0, 3, 5, 0)}
+	speed := func(s float64) float64 { return min(1, 0.002*math.Exp2(s*3)) }
 	s := &scene{producers: []*producer{p}, speed: speed, judgedFrom: 2600 * time.Millisecond, lasts: 3 * time.Second}
 	if s.play(t, 1); p.offered == 0 || p.refused != p.offered {
 		t.Errorf("%+v", *p)

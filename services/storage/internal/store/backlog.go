@@ -67,15 +67,14 @@ func (s backlogState) isFull() bool { return s.lacking >= s.size && !s.hasEnded(
 // drainTime estimates how long the backlog and so many further bytes take. It is 0 if that is unknown. The last put of
 // a burst gets the benefit of the doubt. In a lasting overload, another put makes better use of the room.
 func (s backlogState) drainTime(further int) time.Duration {
-	margin, most := 0.8, maxDrainTime
-	if s.sheds {
-		margin, most = 1.25, 2*maxDrainTime
-	}
 	if s.rate == 0 {
 		return 0
 	}
-	seconds := margin * float64(s.lacking+int64(further)) / s.rate
-	return time.Duration(min(seconds, most.Seconds()) * float64(time.Second))
+	takes := time.Duration(float64(s.lacking+int64(further)) / s.rate * float64(time.Second))
+	if s.sheds { // The progress comes in steps, and the put may just miss one.
+		return min(takes*5/4+backlogTime, 2*maxDrainTime)
+	}
+	return min(takes*4/5, maxDrainTime)
 }
 
 func newBacklog(log Log, progress func() *watermark.Mark, start int64, size func(recent int64) int64) *backlog {

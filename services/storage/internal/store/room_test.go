@@ -94,8 +94,9 @@ func TestAMasterAppendsNoMoreThanItCanConfirmInTime(t *testing.T) {
 				t.Errorf("the bottleneck is %d", got)
 			}
 		})
+		began := time.Now()
 		got := r.offer(t, 4, 5*time.Second)
-		share := shareOfLink(got.confirmed.Load(), 5*time.Second+sendTime)
+		share := shareOfLink(got.confirmed.Load(), time.Since(began))
 		// Until the first refusal, the last puts of what may be a burst get their chance.
 		stored, wasted := got.confirmed.Load()+got.inVain.Load(), shareOfLink(got.inVain.Load(), backlogTime)
 		if share < 0.9 || wasted > 0.3 || r.log.End() > (stored/3+1)*fileSize {
