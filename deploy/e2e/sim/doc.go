@@ -37,6 +37,7 @@
 //     any order.
 //   - failovers: a `crash` or a `silence` in a settled group; a `false-death`, in which a firewall rejects
 //     connections to a living master.
+//   - a `new-master` loses power, alone or with all machines, before it has flushed what precedes its epoch.
 //   - a `last-change`: slaves are killed, a topic is created, and the master is killed; the slaves return first.
 //   - links: `isolate`, `one-way`, one cut `link`, `slow` links, `reset` connections.
 //   - disks: `full`, `read-only`, `slow-disk`*, `hang`*; a folder or its `commitlog/` comes back `empty`.

@@ -131,3 +131,39 @@ func (r *run) timeToPut(ctx context.Context, g *world.Group) time.Duration {
 		}
 	}
 }
+
+// powerNewMaster ends a master, and takes the power from its successor or from all machines in the first moments of the
+// new epoch. The successor has not flushed before that epoch, so its log may fall short of the epoch's start.
+func (e *episode) powerNewMaster(ctx context.Context, other *world.Machine) {
+	g := pick(e.dice, e.world.Groups)
+	old := e.now.viewOf(g).master
+	if !e.Layout.Failover || e.faults > 1 {
+		e.power(other)
+		return
+	}
+	pick(e.dice, []func(*world.Machine){e.kill, e.terminate, e.isolate})(old)
+	successor := e.awaitSuccessor(ctx, without(g.Nodes, old))
+	switch time.Sleep(e.between(0, 200*time.Millisecond)); {
+	case successor == nil:
+	case e.dice.IntN(4) == 0:
+		e.blackout(successor)
+	default:
+		h := e.begin(successor.Name+": loss of power", successor)
+		e.now.losePower(successor)
+		h.heal = e.powerOff(successor, e.afterPowerLoss())
+	}
+}
+
+// awaitSuccessor returns the first of the nodes that accepts writes, or nil if none does in time.
+func (e *episode) awaitSuccessor(ctx context.Context, nodes []*world.Machine) *world.Machine {
+	ctx, cancel := context.WithTimeout(ctx, silenceBound)
+	defer cancel()
+	for backoff.Sleep(ctx, putPause) {
+		for _, m := range nodes {
+			if _, status, err := e.statusOf(ctx, m); err == nil && status.GetOpen() {
+				return m
+			}
+		}
+	}
+	return nil
+}

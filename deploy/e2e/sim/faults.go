@@ -42,6 +42,7 @@ func faultKinds() []faultKind {
 		{"terminate", outage, local((*episode).terminate)},
 		{"power", outage, local((*episode).power)},
 		{"blackout", outage, local((*episode).blackout)},
+		{"new-master", outage, func(ctx context.Context, e *episode, m *world.Machine) { e.powerNewMaster(ctx, m) }},
 		{"empty", outage, local((*episode).empty)},
 		{"last-change", outage, func(ctx context.Context, e *episode, m *world.Machine) { e.dieAfterChange(ctx, m) }},
 		{"isolate", links, local((*episode).isolate)},
