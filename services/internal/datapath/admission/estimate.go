@@ -12,9 +12,9 @@ const (
 	// speedUp is the growth of the rate from one period to the next at which a stage still gathers speed, as TCP does
 	// on a long link.
 	speedUp = 1.3
-	// maxSpeedUpTime is for how long a stage may gather speed. Its first sends are then about to run out of time.
+	// maxSpeedUpTime is for how long a queue may be long without a known rate. Its first sends are then about to run out of time.
 	maxSpeedUpTime = 2 * time.Second
-	// periodsToKnow is how many periods in a row need a long queue before their rate is believed.
+	// periodsToKnow is how many periods need a long and growing queue before their rate is believed.
 	periodsToKnow = 3
 	// These are the weights of the earlier periods in the recent rate and in the usual rate.
 	keptRecently, keptUsually = 0.75, 0.95
@@ -51,9 +51,9 @@ func (m mean) rate() float64 { return m.work / m.seconds }
 
 // estimate is what is known of a stage. The zero value knows nothing.
 type estimate struct {
-	// longPeriods counts the periods in a row that have had a long queue, until the rate is known.
+	// longPeriods counts the periods that have had a long and growing queue, until the rate is known.
 	longPeriods int
-	longFor     time.Duration // is the time of all those periods, also before the stage has gathered speed.
+	longFor     time.Duration // is for how long the queue has been long.
 	// recent and usual are the work that the stage does each second while work waits for it.
 	recent, usual mean
 	// excess is the lost work that the stage has not had the spare time for since. It would still be in the queue if
@@ -82,17 +82,7 @@ func (e estimate) after(o observation) estimate {
 		if waiting == 0 || !o.heldBack && waiting <= rate*longWait.Seconds() {
 			return unknown
 		}
-		// Large sends make single periods faster, so a rate must also exceed the mean by more than a send.
-		if faster && e.longPeriods > 0 && float64(o.done-e.largest) > e.usual.rate()*o.took.Seconds()*speedUp {
-			e.longPeriods, e.recent, e.usual = 0, mean{}, mean{}
-		}
-		if e.longFor += o.took; e.longFor >= maxSpeedUpTime {
-			e.longPeriods = periodsToKnow
-		}
-		if e.longPeriods++; o.after-o.before > 2*o.done { // A steep overload leaves no time for more evidence.
-			e.longPeriods++
-		}
-		return e.measured(o)
+		return e.learning(o, faster)
 	}
 	// Only a stage that has had enough to do shows its rate. Another one has had spare time.
 	e.excess += float64(o.lost)
@@ -107,6 +97,24 @@ func (e estimate) after(o observation) estimate {
 		return unknown
 	}
 	return e
+}
+
+// learning returns the estimate after a period with a long queue, while the rate is not known.
+func (e estimate) learning(o observation, faster bool) estimate {
+	// Large sends make single periods faster, so a rate must also exceed the mean by more than a send.
+	if faster && e.longFor > 0 && float64(o.done-e.largest) > e.usual.rate()*o.took.Seconds()*speedUp {
+		e.longPeriods, e.recent, e.usual = 0, mean{}, mean{}
+	}
+	first, growth := e.longFor == 0, o.after-o.before
+	switch e.longFor += o.took; {
+	case e.longFor >= maxSpeedUpTime:
+		e.longPeriods = periodsToKnow
+	case growth > 2*o.done && !first: // A steep overload leaves no time for more evidence.
+		e.longPeriods += 2
+	case growth > o.done/4 || o.heldBack: // Otherwise a burst is being worked off, and there is no hurry.
+		e.longPeriods++
+	}
+	return e.measured(o)
 }
 
 func (e estimate) measured(o observation) estimate {
