@@ -149,8 +149,8 @@
 //
 // In both loads a confirmed message must be stored (`lost`), one that was refused as busy must not (`phantom`), and
 // none may be stored twice (`stored-twice`). On an ordinary day, the probes of `group-stalls` may wait 2 s longer in a
-// burst, and 5 s in an overload. The other applications may notice an overload until it has filled their
-// timeout and has settled. The simulated processor is never a limit. CI plays four overload runs.
+// burst, and 5 s in an overload. The light producers and the other applications may notice an overload until it has
+// filled their timeout and has settled. The simulated processor is never a limit. CI plays four overload runs.
 //
 // # Checks
 //

@@ -29,7 +29,7 @@ const (
 	// So much of the capacity must be confirmed, without and with a fault or a planned step.
 	leastShare, leastDisturbedShare = 0.8, 0.5
 	// flushedShare is the part of a disk that sends get with SYNC_FLUSH. The rest goes to the other files, and to syncs.
-	flushedShare = 0.85
+	flushedShare = 0.8
 	// A burst offers burstWork of the bottleneck's time within burstTime. The base load follows for burstPause.
 	burstWork, burstTime, burstPause = 2 * time.Second, 200 * time.Millisecond, 6 * time.Second
 )
@@ -155,6 +155,7 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 	// An overload looks like a burst until it has filled the clients' time, and any send may fail then
 	// (deploy/docs/guides/sizing.md#overload).
 	onset := o.Settled.Sub(rose) + time.Duration(float64(requestTime)/(p.factor-1))
+	o.Recognized = rose.Add(onset)
 	for _, s := range apps.Streams() {
 		e.history.Allow(judge.Allowance{Step: overloadTopic, Topic: s.Topic, At: rose, Sends: onset, Waits: onset})
 	}

@@ -68,8 +68,8 @@ type Overload struct {
 	// Capacity is the bytes a second of the bottleneck, and LeastShare how much of it must be confirmed.
 	Capacity   int
 	LeastShare float64
-	// The overload is judged from Settled to End.
-	Settled, End time.Time
+	// The overload is judged from Settled to End. Light sends wait behind it until Recognized, as behind a burst.
+	Settled, Recognized, End time.Time
 	// Patience is how long a confirmed message may wait for its consumer, and how long after End sends may fail.
 	Patience time.Duration
 }
@@ -93,7 +93,7 @@ func (o Overload) Check() (found []Finding) {
 		found = append(found, Findingf(Collapse, "%.2f of the capacity was confirmed in time, and the bound is %.2f; %v",
 			share, o.LeastShare, o.Sends))
 	}
-	isLight := func(s LoadSend) bool { return s.Light && o.covers(s.Sent) }
+	isLight := func(s LoadSend) bool { return s.Light && o.covers(s.Sent) && !s.Sent.Before(o.Recognized) }
 	hasFailed := func(s LoadSend) bool { return isLight(s) && !s.Confirmed }
 	if made := count(o.Sends, isLight); float64(made-count(o.Sends, hasFailed)) < lightShare*float64(made) {
 		found = append(found, o.Sends.find(CrowdedOut, fmt.Sprintf("of the %d light ones have failed", made), hasFailed)...)
