@@ -109,9 +109,10 @@ func (e estimate) learning(o observation, faster bool) estimate {
 	switch e.longFor += o.took; {
 	case e.longFor >= maxSpeedUpTime:
 		e.longPeriods = periodsToKnow
+	case growth < o.before/10 && !o.heldBack: // A burst is being worked off, or waits behind the burst of another proxy.
 	case growth > 2*o.done && !first: // A steep overload leaves no time for more evidence.
 		e.longPeriods += 2
-	case growth > o.done/4 || o.heldBack: // Otherwise a burst is being worked off, and there is no hurry.
+	default:
 		e.longPeriods++
 	}
 	return e.measured(o)

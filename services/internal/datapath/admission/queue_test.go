@@ -159,6 +159,7 @@ func TestNothingIsRefusedThatWouldBeInTime(t *testing.T) {
 		"a pause":                    {steady(0.8), during(3, 5, 0, 1)},
 		"a failover":                 {steady(0.5), during(3, 7, 0, 1)},
 		"a burst that starts slowly": {during(3, 3.1, 17, 0.3), during(3, 3.6, 0.15, 1.25)},
+		"a burst behind another one": {during(3, 3.1, 8, 0.1), during(3, 4.1, 0.02, 1)},
 		"a pause in a burst":         {during(3, 3.1, 15, 0.1), during(4, 4.8, 0, 1)},
 		"a link that gathers speed":  {steady(0.9), slowStart},
 		"a burst on an uneven link":  {during(3, 3.1, 20, 0.1), uneven},
