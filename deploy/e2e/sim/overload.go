@@ -157,7 +157,13 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 	onset := o.Settled.Sub(rose) + time.Duration(float64(requestTime)/(p.factor-1))
 	o.Recognized = rose.Add(onset)
 	for _, s := range apps.Streams() {
-		e.history.Allow(judge.Allowance{Step: overloadTopic, Topic: s.Topic, At: rose, Sends: onset, Waits: onset})
+		a := judge.Allowance{Step: overloadTopic, Topic: s.Topic, At: rose, Sends: onset, Waits: onset}
+		e.history.Allow(a)
+		if hasClassicGroup(s) { // Its consumer sends a failed message back in two ways, and either may be stored too late.
+			a.Repeats = requestTime
+			e.history.Allow(a)
+			e.history.Allow(a)
+		}
 	}
 	e.logFault("run", "the overload has had %.2f of the capacity confirmed", o.Share())
 	if !cost.proxy || cost.how != fallsSilent { // The load is over before a client leaves a silent proxy.
