@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -106,6 +107,9 @@ var shared = sync.OnceValues(func() (_ *cluster.Cluster, err error) {
 	return started, err
 })
 
+// machineAddresses has the []netip.Prefix of the tests whose proxies need known addresses.
+var machineAddresses sync.Map
+
 // rig is a proxy in this process, and a client with a topic and a group of one name.
 type rig struct {
 	v2.MessagingServiceClient
@@ -143,6 +147,9 @@ func newRigAt(t testing.TB, group func() (*cluster.Cluster, error), kind string,
 	r.must(c.Validate())
 	r.running, err = servicetest.Serve("proxy", c.Common, func(env *service.Env) ([]service.Actor, error) {
 		r.env = env
+		if addresses, given := machineAddresses.Load(t); given {
+			env.Machine.Addresses = func() []netip.Prefix { return addresses.([]netip.Prefix) }
+		}
 		return build(t.Context(), c, env)
 	})
 	r.must(err)

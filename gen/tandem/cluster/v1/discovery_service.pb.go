@@ -466,7 +466,8 @@ func (x *Node) GetDrill() bool {
 // Proxy is what a proxy reports of itself.
 type Proxy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of its machine, and its key `listen`. Together they identify it.
+	// Name of its machine, and its key `listen`. Together they identify it. If the proxy of another machine has both
+	// too, the host is one of this machine's IP addresses.
 	Host      string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	Listen    string                 `protobuf:"bytes,2,opt,name=listen,proto3" json:"listen,omitempty"`
 	Version   string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`

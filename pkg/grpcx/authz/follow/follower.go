@@ -29,6 +29,8 @@ type Options struct {
 	Guard *authz.Guard
 	// Service, Group and Address name the process in its reports.
 	Service, Group, Address string
+	// CurrentAddress replaces Address for a process whose name can change. It may be nil.
+	CurrentAddress func() string
 	// Section has rights.source and rights.file. Where both are empty, Known are the sources.
 	Section authz.Section
 	Known   []string

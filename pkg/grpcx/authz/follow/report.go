@@ -24,6 +24,9 @@ func Name(listen string) string {
 // Report describes the process, without its denials.
 func (f *Follower) Report() *configsyncv1.ProcessRights {
 	p := &configsyncv1.ProcessRights{Service: f.o.Service, Group: f.o.Group, Address: f.o.Address}
+	if f.o.CurrentAddress != nil {
+		p.Address = f.o.CurrentAddress()
+	}
 	p.Home, p.Leads = f.home()
 	f.sources.mu.Lock()
 	p.SeveralHomes = len(f.sources.homes()) > 1

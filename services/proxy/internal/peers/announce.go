@@ -27,7 +27,7 @@ const stopReportTimeout = 300 * time.Millisecond
 type Announcer struct {
 	clusterv1.UnimplementedDiscoveryServiceServer
 
-	// Host and Listen identify the proxy.
+	// Host and Listen identify the proxy, unless another one has both too: see ReportedHost.
 	Host, Listen, Version string
 	StartedAt             time.Time
 	Cluster               *route.Cluster
@@ -52,6 +52,7 @@ type Announcer struct {
 
 	log                *slog.Logger
 	network            *network.Network
+	hostAddress        atomic.Pointer[string]
 	draining           atomic.Bool
 	stopBegun          chan struct{}
 	cachedClassicPorts atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassicPorts.
@@ -64,7 +65,15 @@ type Announcer struct {
 
 // NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
 func NewAnnouncer(c *route.Cluster, n *network.Network, log *slog.Logger) *Announcer {
-	return &Announcer{Cluster: c, network: n, log: log, stopBegun: make(chan struct{}), registries: registriesOf(c)}
+	a := &Announcer{Cluster: c, network: n, log: log, stopBegun: make(chan struct{}), registries: registriesOf(c)}
+	for _, r := range a.registries {
+		r.lacksReport = func(ctx context.Context) bool { // A twin's report may have taken its place.
+			before := a.ReportedHost()
+			a.refreshPeerReports(ctx, r)
+			return a.ReportedHost() == before
+		}
+	}
+	return a
 }
 
 // BeginStop takes the proxy out of the shared routes, and tells the other proxies at once. It waits a moment for their
@@ -95,7 +104,7 @@ func (a *Announcer) SharesRoutes() bool { return a.effectiveRouteMode() == Route
 // OwnReport describes the proxy and its broker groups. The caller may change the result.
 func (a *Announcer) OwnReport() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
-		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
+		Host: a.ReportedHost(), Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
 		Draining: a.draining.Load(), KnowsLiteTopics: true, RightsMode: a.RightsMode,
 		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.InProcessStorageNode),
 	}
@@ -209,8 +218,13 @@ func (a *Announcer) reportStop(ctx context.Context) {
 func (a *Announcer) refreshPeerReports(ctx context.Context, from *registry) {
 	reports, _ := from.fetch(ctx, route.PollTimeout) // The polls log a node that is away.
 	for _, r := range reports {
-		if r.report.GetHost() != a.Host || r.report.GetListen() != a.Listen {
+		switch p := r.report; {
+		case p.GetListen() != a.Listen:
 			a.peerReports.recordDated(r)
+		case p.GetHost() == a.ReportedHost():
+			a.giveWayToTwin(r)
+		case p.GetHost() != a.Host || !p.GetStartedAt().AsTime().Equal(a.StartedAt):
+			a.peerReports.recordDated(r) // It is not this proxy's report under its former name.
 		}
 	}
 }

@@ -208,7 +208,7 @@ func (a *Announcer) gatherReportsInOutage(ctx context.Context, remembered []*clu
 func (a *Announcer) proxyAddress(p *clusterv1.Proxy) string {
 	listen, err := netip.ParseAddrPort(p.GetListen())
 	switch {
-	case err != nil, listen.Addr().IsLoopback() && p.GetHost() != a.Host:
+	case err != nil, listen.Addr().IsLoopback() && p.GetHost() != a.ReportedHost():
 		return ""
 	case listen.Addr().IsUnspecified():
 		_, port, _ := net.SplitHostPort(p.GetListen()) // it was parsed above

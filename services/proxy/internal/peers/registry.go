@@ -19,6 +19,8 @@ type registry struct {
 	broker   *route.Broker
 	addr     string
 	contents *contentCache
+	// lacksReport is called when the node has lost this proxy's report. It reports whether that is still valid.
+	lacksReport func(context.Context) bool
 
 	// These are the last report that the node has recorded, and its digest or 0. Only announce uses them.
 	announced       *clusterv1.Proxy
@@ -104,7 +106,7 @@ func (r *registry) repeatOrSend(ctx context.Context, report *clusterv1.Proxy) (*
 		answer, err := node.Announce(ctx, &clusterv1.AnnounceRequest{RepeatedDigest: r.announcedDigest})
 		// A node that has restarted lacks the report. If it now runs release 7, it refuses the request.
 		needsReport := err == nil && answer.GetDigest() == 0 || errdefs.ClassOf(err) == errdefs.InvalidArgument
-		if !needsReport {
+		if !needsReport || !r.lacksReport(ctx) {
 			return answer, err
 		}
 	}
