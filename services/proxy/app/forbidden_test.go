@@ -43,3 +43,31 @@ func TestGRPCConsumersReadAForbiddenTopic(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestAWokenPullGetsTheChecksOfANewOne(t *testing.T) {
+	t.Parallel()
+	const pull, noPermission = 11, 16
+	for name, forbid := range map[string]func(*classicClient){
+		"a disabled group": func(c *classicClient) {
+			c.call(0, 200, nil, `{"groupName":"`+c.name.GetName()+`","consumeEnable":false}`)
+		},
+		"a topic that is only written": func(c *classicClient) {
+			c.call(0, 17, fields{"readQueueNums": "4", "writeQueueNums": "4", "perm": "2", "topicFilterType": "SINGLE_TAG"}, "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, "NORMAL", allowingAdmin)
+			c, holder := r.classic(), r.classic()
+			subscribing := func(wait time.Duration) fields {
+				return with(pullFields(0, wait), "sysFlag", "6", "subscription", "*")
+			}
+			held := holder.begin(pull, subscribing(time.Minute), "")
+			holder.call(0, 30, nil, "") // The proxy has read the pull.
+			forbid(c)
+			c.eventually(pull, subscribing(0), "", func(a reply) bool { return a.Code == noPermission })
+			c.put("a")
+			holder.is(noPermission, held())
+		})
+	}
+}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // A cursor caches what its pulls have looked up in the tables and in the consumer group. With many consumers these
@@ -101,7 +100,7 @@ func checkForbiddenTopic(group *config.Group, p *pull) error {
 		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
 }
 
-// recheckReadPermission refuses a pull that was forbidden while it waited. If the tables do not answer, it goes on.
+// recheckReadPermission gives a pull that has waited the checks of a new one. If the tables do not answer, it goes on.
 func (s *Server) recheckReadPermission(p *pull) error {
 	if p.isPermittedByCache() {
 		return nil
@@ -109,13 +108,8 @@ func (s *Server) recheckReadPermission(p *pull) error {
 	if p.mustNotBlock {
 		return errMustWait
 	}
-	ctx := s.pullContext()
-	if p.broker.RefusesReads(ctx) {
-		return route.ErrBrokerPermission.With("broker", p.broker.Name)
+	if err := s.checkPullAllowed(s.pullContext(), p); !isOutage(err) {
+		return err
 	}
-	if p.group == toolsGroup || p.subscription != nil {
-		return nil
-	}
-	group, _ := s.core.EnsureClassicGroupAt(ctx, p.broker.Broker, p.group)
-	return checkForbiddenTopic(group, p)
+	return nil
 }
