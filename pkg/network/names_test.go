@@ -183,3 +183,15 @@ func TestTheOldestNameMakesRoom(t *testing.T) {
 		}
 	})
 }
+
+func TestAFailingSearchDomainIsNoUnknownName(t *testing.T) {
+	for _, c := range []struct {
+		lenient, strict  string
+		found, isUnknown bool
+	}{{unknown, broken, false, false}, {unknown, unknown, false, true}, {up, broken, true, false}} {
+		ips, err := lookUpTwice(t.Context(), &fakeDNS{answer: c.lenient}, &fakeDNS{answer: c.strict}, "ip", "mq-0")
+		if (len(ips) > 0) != c.found || isUnknownName(err) != c.isUnknown {
+			t.Errorf("%+v gives %v, %v", c, ips, err)
+		}
+	}
+}

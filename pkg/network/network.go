@@ -86,7 +86,17 @@ func (systemSockets) Listen(addr string) (net.Listener, error) {
 }
 
 func (systemSockets) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
-	return net.DefaultResolver.LookupNetIP(ctx, network, host)
+	return lookUpTwice(ctx, net.DefaultResolver, &net.Resolver{StrictErrors: true}, network, host)
+}
+
+// lookUpTwice has a strict resolver confirm that a name is unknown. A lenient one says so also if the name's search
+// domain has failed. It still comes first, as a strict one drops the IPv4 addresses when only the query for IPv6 fails.
+func lookUpTwice(ctx context.Context, lenient, strict resolver, network, host string) ([]netip.Addr, error) {
+	ips, err := lenient.LookupNetIP(ctx, network, host)
+	if isUnknownName(err) {
+		return strict.LookupNetIP(ctx, network, host)
+	}
+	return ips, err
 }
 
 func (systemSockets) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
