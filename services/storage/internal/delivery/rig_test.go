@@ -42,6 +42,8 @@ type rig struct {
 	stop   func()
 	guard  guard
 	logged strings.Builder
+	// clockAhead is added to the store times, as a time.Duration.
+	clockAhead atomic.Int64
 
 	log      *commitlog.Log
 	dispatch *derived.Dispatcher
@@ -119,10 +121,11 @@ func (r *rig) start() {
 }
 
 func (r *rig) openServices(queues *queue.Set) {
-	rules := waiting.Rules{FirstCheck: rigFirstCheck.Milliseconds(), MaxDelay: time.Hour.Milliseconds()}
+	levels, err := record.ParseDelayLevels(record.DefaultDelayLevels)
+	r.must(err)
+	rules := waiting.Rules{FirstCheck: rigFirstCheck.Milliseconds(), MaxDelay: time.Hour.Milliseconds(), Levels: levels}
 	quiet := slog.New(slog.DiscardHandler)
 	windows := &dedup.Windows{ByTopic: map[string]time.Duration{windowTopic: rigWindow}}
-	var err error
 	r.repeats, err = dedup.Open(r.fs, rigRoot, r.log, dedup.Options{
 		Windows: func() *dedup.Windows { return windows }, MaxMemory: dedup.MinMemory, TicketRules: rules,
 		DispatchedOffset: func() int64 { return r.dispatch.Dispatched().Load() },
@@ -131,6 +134,7 @@ func (r *rig) openServices(queues *queue.Set) {
 	r.must(err)
 	r.store, err = store.New(store.Options{
 		StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Waiting: rules, Dedup: r.repeats,
+		Now:       func() time.Time { return time.Now().Add(time.Duration(r.clockAhead.Load())) },
 		Withdrawn: func(ctx context.Context, e waiting.Entry) (bool, error) { return r.service.Withdrawn(ctx, e) },
 	}, r.log, noSlaves{}, queues, topics.NewStatic(1, nil), &r.guard)
 	r.must(err)

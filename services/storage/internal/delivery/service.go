@@ -99,6 +99,9 @@ func (s *Service) loop(ctx context.Context, task waiting.Task, gather time.Durat
 	var failure loglevel.FailureTracker
 	for ctx.Err() == nil {
 		now := time.Now().UnixMilli()
+		if task == waiting.Deliver {
+			s.followClock(now)
+		}
 		if next := s.index.Table().Next(task); next > now {
 			var due <-chan time.Time
 			if next != waiting.Never {
@@ -124,6 +127,15 @@ func (s *Service) loop(ctx context.Context, task waiting.Task, gather time.Durat
 			s.o.Log.Log(ctx, level, "messages that are due have to wait; it is tried again", "error", err)
 		}
 		backoff.Sleep(ctx, retryPause)
+	}
+}
+
+// followClock keeps a clock that was set back, or an earlier master's clock, from holding the delay levels.
+func (s *Service) followClock(now int64) {
+	if _, err := s.store.Writer(); err == nil {
+		s.index.Table().CapDelays(s.o.Rules, now)
+	} else {
+		s.index.Table().ForgetCaps()
 	}
 }
 

@@ -27,3 +27,35 @@ func TestDueMessagesCauseAWarningOnlyIfTheyWaitLong(t *testing.T) {
 		})
 	}
 }
+
+func TestAClockThatWasSetBackHoldsNoDelayLevel(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			put := func(level string) {
+				r.put(&store.Message{Topic: plainTopic, Body: []byte("x"), Properties: []byte("DELAY\x01" + level + "\x02")})
+			}
+			waitsAfter := func(d time.Duration, want int64) {
+				t.Helper()
+				<-time.After(d)
+				if synctest.Wait(); r.service.Status().Levels != want {
+					t.Fatalf("with a restart: %v; %d messages wait, want %d", restarts, r.service.Status().Levels, want)
+				}
+			}
+			r.clockAhead.Store(int64(time.Hour))
+			put("3") // 10 s
+			put("5") // 1 min
+			if r.clockAhead.Store(0); restarts {
+				r.stop()
+				r.start()
+			}
+			waitsAfter(5*time.Second, 2)
+			put("3")
+			waitsAfter(4*time.Second, 3)
+			waitsAfter(3*time.Second, 2) // The message from after the step keeps its own time.
+			waitsAfter(4*time.Second, 1)
+			waitsAfter(43*time.Second, 1)
+			waitsAfter(3*time.Second, 0)
+		})
+	}
+}

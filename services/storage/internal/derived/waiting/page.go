@@ -68,6 +68,9 @@ func (p *page) state(queueOffset int64) State {
 type pageList struct {
 	pages []*page
 	last  Entry // the newest record
+	// latest is when the last record is due, with the caps; 0: it is not known yet. See CapDelays.
+	latest int64
+	caps   []delayCap
 }
 
 // search returns the position of the page of a queue offset, or of the next one.

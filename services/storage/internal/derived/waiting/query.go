@@ -79,8 +79,9 @@ func (t *Table) Due(task Task, now int64, limit int) (due []Item, err error) {
 		if entries, err = t.read(p, entries[:0], false); err != nil {
 			return nil, err
 		}
-		for _, e := range entries {
-			next = min(next, max(e.Due, t.retries[e.Ref].At))
+		for i, e := range entries {
+			entries[i].Due = t.lists[e.Queue].dueAt(e)
+			next = min(next, max(entries[i].Due, t.retries[e.Ref].At))
 		}
 		if next > p.Next {
 			p.Next = next

@@ -125,8 +125,13 @@ func (r Rules) due(q Queue, v *record.View) int64 {
 		}
 		return slot + second
 	default:
-		return r.Levels.DeliverTime(min(int(q-Levels)+1, r.Levels.Max()), v.StoreTimestamp)
+		return r.levelDue(q, v.StoreTimestamp)
 	}
+}
+
+// levelDue returns when a record of a delay level is due that was stored at a time.
+func (r Rules) levelDue(q Queue, storedAt int64) int64 {
+	return r.Levels.DeliverTime(min(int(q-Levels)+1, r.Levels.Max()), storedAt)
 }
 
 // Slot returns the second of RocketMQ's timer at whose end a message is delivered that is due at that time.
