@@ -181,14 +181,19 @@ func (b *brokerConf) refuse() {
 // dLedgerPeer matches a member in dLegerPeers, as n0-host:40911, with its host.
 var dLedgerPeer = regexp.MustCompile(`[^;\s-]+-([\w.:\[\]-]+):\d+`)
 
-// dLedgerHosts returns the value of nodes for the members of dLegerPeers. Members that share a host get ports.
+// dLedgerHosts returns the value of nodes for the members of dLegerPeers. They get the file's listenPort, and members
+// that share a host get further ports.
 func (b *brokerConf) dLedgerHosts() string {
-	const firstPort, portsApart = 10911, 20
+	const portsApart = 20
+	firstPort, err := strconv.Atoi(b.byKey["listenPort"].Value)
+	if err != nil { // The key is missing, or is reported by itself.
+		firstPort = storagePort
+	}
 	var hosts []string
 	seen := map[string]int{}
 	for _, peer := range dLedgerPeer.FindAllStringSubmatch(b.byKey["dLegerPeers"].Value, -1) {
 		host := peer[1]
-		if seen[host]++; seen[host] > 1 {
+		if seen[host]++; seen[host] > 1 || firstPort != storagePort {
 			host += ":" + strconv.Itoa(firstPort+portsApart*(seen[host]-1))
 		}
 		hosts = append(hosts, host)

@@ -153,6 +153,10 @@ func TestBrokerConfThatCannotBeHonoured(t *testing.T) {
 			"enableDLegerCommitLog=true\ndLegerPeers=n0-mq-a.example:40911; n1-10.0.0.2:40911;n2-10.0.0.2:40912",
 			"enableDLegerCommitLog", "nodes=mq-a.example,10.0.0.2,10.0.0.2:10931",
 		},
+		{
+			"enableDLegerCommitLog=true\nlistenPort=30911\ndLegerPeers=n0-mq-0:40911;n1-mq-1:40911;n2-mq-2:40911",
+			"enableDLegerCommitLog", "nodes=mq-0:30911,mq-1:30911,mq-2:30911",
+		},
 		{"storePathCommitLog=/disk2/log", "storePathCommitLog", "/home/mq/store/commitlog"},
 		{"brokerRole=SLAVE\nbrokerId=1\nnamesrvAddr=ns:9876", "brokerRole", "this slave has no master"},
 		{"nodes=mq-1,mq-2\nbrokerRole=SLAVE", "brokerRole", "the first of nodes"},
