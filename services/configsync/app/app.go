@@ -328,6 +328,9 @@ func (a *app) openServer() error {
 		admin.ListProcesses = func() *configsyncv1.ListProcessesResponse { return a.accounts.Processes(false) }
 	}
 	admin.MaxTopicQueues, admin.CheckRetention = int32(a.cfg.MaxTopicQueueNums), a.queues.CheckRetention
+	if a.queues != nil {
+		admin.ListBounds = a.queues.ListBounds
+	}
 	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpiredLiteOffsets,
 		a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)

@@ -81,6 +81,7 @@ func TestAnImportWarnsOfEachValueThatACreationRefuses(t *testing.T) {
 	t.Parallel()
 	m, _ := led(t)
 	const topics, groups = configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS
+	const offsets = configsyncv1.Kind_KIND_CONSUMER_OFFSETS
 	for _, c := range []struct {
 		kind        configsyncv1.Kind
 		name, value string
@@ -94,6 +95,8 @@ func TestAnImportWarnsOfEachValueThatACreationRefuses(t *testing.T) {
 		},
 		{topics, "%DLQ%g", `{"attributes":{"dedup.window":"2m"}}`, []string{"no effect"}},
 		{groups, "g", `{"attributes":{"consume.from":"start"}}`, []string{"consume.from"}},
+		{offsets, topicA + "@g", `{0:100,1:-1}`, nil},
+		{offsets, topicA + "@g", `{0:100,1:101,2:1}`, []string{`queues: 2; "TopicA@g" has 101 in queue 1, which ends at 100`}},
 	} {
 		resp, err := m.importText(c.kind, merge, oneEntry(c.kind, c.name, c.value))
 		if err != nil {

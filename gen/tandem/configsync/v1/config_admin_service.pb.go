@@ -946,6 +946,7 @@ type ImportResult struct {
 	// Offsets that the file has lower and that were kept (merge).
 	Kept int64 `protobuf:"varint,6,opt,name=kept,proto3" json:"kept,omitempty"`
 	// The imported values that CreateTopic or CreateGroup would refuse. After 100 of them, a last text counts the rest.
+	// For consumer offsets, one text counts those that lie beyond the ends of their queues.
 	Warnings      []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

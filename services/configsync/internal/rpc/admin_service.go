@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -57,6 +58,8 @@ type Admin struct {
 	// MaxTopicQueues and CheckRetention are the limits of a new topic, of which an import warns. Both may be unset.
 	MaxTopicQueues int32
 	CheckRetention func(context.Context, time.Duration) error
+	// ListBounds returns the queues of the log, with which an import compares its offsets. It may be nil.
+	ListBounds func(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
 	// ListProcesses says how processes check their callers. It is nil while rights are off.
 	ListProcesses func() *configsyncv1.ListProcessesResponse
 	// ProgressExporter and Confirmer may be nil.

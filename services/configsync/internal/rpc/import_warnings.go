@@ -6,14 +6,21 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-const maxImportWarnings = 100
+const (
+	maxImportWarnings = 100
+	// boundsTimeout is how long an import waits for the storage to list its queues.
+	boundsTimeout = 3 * time.Second
+)
 
 // importWarnings names the values of a table that only an import accepts, because RocketMQ's files may have them.
 func (s *Admin) importWarnings(ctx context.Context, t *table.Table) (warnings []string) {
@@ -33,7 +40,38 @@ func (s *Admin) importWarnings(ctx context.Context, t *table.Table) (warnings []
 	if count > maxImportWarnings {
 		warnings = append(warnings, fmt.Sprintf("%s: %d further values", t.Kind().FileName(), count-maxImportWarnings))
 	}
-	return warnings
+	return append(warnings, s.warnOfOffsetsBeyondEnds(ctx, t)...)
+}
+
+// warnOfOffsetsBeyondEnds finds the offsets of another log, with which their groups would skip the next messages.
+func (s *Admin) warnOfOffsetsBeyondEnds(ctx context.Context, t *table.Table) []string {
+	if t.Kind() != entry.ConsumerOffsets || s.ListBounds == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, boundsTimeout)
+	defer cancel()
+	bounds, err := s.ListBounds(ctx, "", 0)
+	if err != nil { // The import has its effect without a storage too.
+		return nil
+	}
+	count, first := 0, ""
+	for key, offsets := range t.ScanGroupOffsets("") {
+		topic, _, _ := strings.Cut(key, "@")
+		for q := range offsets.All() {
+			end, err := bounds.KnownMax(topic, q.Queue)
+			if err != nil || q.Offset <= end || record.IsLight(topic) { // The queues of lite topics are not listed.
+				continue
+			}
+			if count++; count == 1 {
+				first = fmt.Sprintf("%.200q has %d in queue %d, which ends at %d", key, q.Offset, q.Queue, end)
+			}
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: offsets beyond the ends of their queues: %d; %s; such a group skips the next "+
+		"messages, so leave this file out, or use `tandemctl offset reset`", t.Kind().FileName(), count, first)}
 }
 
 // refusalsAtCreation checks each value of an entry by itself, so that one refusal hides no other. Some results are nil.

@@ -154,7 +154,7 @@ func (a *app) configImportCommand() *cobra.Command {
 			"offsets can go down. That also ends the state BROKEN of a table.\n\n" +
 			"An impossible value, such as -5 queues, is refused with its file, entry and field. Nothing is\n" +
 			"imported then. Other values that `topic create` or `group create` would refuse are imported, and\n" +
-			"each gets a warning.",
+			"each gets a warning. So do offsets beyond the ends of their queues, which would skip messages.",
 		Example: "  tandemctl config import /opt/rocketmq/store/config --dry-run\n" +
 			"  tandemctl config import topics.json subscriptionGroup.json\n" +
 			"  tandemctl config import backup.json --replace --yes",
