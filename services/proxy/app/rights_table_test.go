@@ -270,6 +270,9 @@ func classicRows(setup *classicClient) map[int32]*row {
 	add(1, nil, "", needs{getCluster}, 204) // no such producer group
 	add(0, nil, "", needs{getTopic}, 351, 202, 300)
 	add(0, fields{"consumerGroup": group}, "", needs{getGroup + "-classic"}, 208, 203)
+	add(0, fields{"group": group}, "", needs{getGroup + "-classic"}, 343)
+	add(0, fields{"group": group}, "", needs{getGroup + "-classic", getTopic}, 345, 303)
+	add(0, fields{"cluster": "c", "namespace": "ORDER_TOPIC_CONFIG"}, "", nil, 224, 219)
 	lite := fields{"parentTopic": "$", "liteTopic": "a", "group": "$-none", "clientId": "c"}
 	add(0, nil, "", needs{getCluster}, 200074)
 	add(29, lite, "", needs{getTopic}, 200075, 200076) // the topic has another type

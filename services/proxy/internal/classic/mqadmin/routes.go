@@ -132,6 +132,33 @@ func (h *Handlers) getOrderConfig(ctx context.Context, r *request) (answer, erro
 	return answer{Fields: map[string]string{"value": strings.Join(orderConfigItems(t), ";")}}, nil
 }
 
+// listOrderConfigs answers with all entries of a namespace. Only orderNamespace has any.
+func (h *Handlers) listOrderConfigs(ctx context.Context, r *request) (answer, error) {
+	namespace, items := r.RequiredField("namespace"), map[string][]string{}
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	if namespace != orderNamespace {
+		return answer{Code: classic.QueryNotFound, Remark: "the proxy keeps no entries of this namespace"}, nil
+	}
+	for _, b := range h.server.ReachableBrokers() {
+		err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
+			if config.Ordered(t) && maySee(r, rights.Topic(t.GetName())) {
+				items[t.GetName()] = append(items[t.GetName()], b.Name+":"+itoa(t.GetWriteQueues()))
+			}
+			return nil
+		})
+		if err != nil {
+			return answer{}, err
+		}
+	}
+	table := object{}
+	for topic, list := range items {
+		table[topic] = strings.Join(slices.Sorted(slices.Values(list)), ";")
+	}
+	return classic.JSONAnswer(object{"table": table})
+}
+
 func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, error) {
 	t, err := h.topicOfOrderConfig(ctx, r)
 	if err != nil {

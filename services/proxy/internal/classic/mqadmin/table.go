@@ -11,7 +11,7 @@ import (
 // RequestTypes lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
 func (h *Handlers) RequestTypes() []classic.RequestType {
 	return slices.Concat(h.messageRequestTypes(), h.clusterRequestTypes(), h.queryRequestTypes(),
-		h.changeRequestTypes(),
+		h.groupQueryTypes(), h.changeRequestTypes(),
 		h.routeRequestTypes(), h.accountRequestTypes(), h.liteRequestTypes(), unsupportedRequestTypes())
 }
 
@@ -104,6 +104,14 @@ func (h *Handlers) queryRequestTypes() []classic.RequestType {
 		{
 			Code: 206, Name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", Handler: h.topicList,
 			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "`topicList`",
+		},
+		{
+			Code: 224, Name: "GET_TOPICS_BY_CLUSTER", Handler: h.topicsOfCluster,
+			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list a cluster's topics",
+		},
+		{
+			Code: 219, Name: "GET_KVLIST_BY_NAMESPACE", Handler: h.listOrderConfigs,
+			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list the ordered topics with their write queues",
 		},
 		{
 			Code: 21, Name: "GET_ALL_TOPIC_CONFIG", Handler: h.topicTable,

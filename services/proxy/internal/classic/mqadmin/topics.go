@@ -53,6 +53,15 @@ func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
 	return classic.JSONAnswer(object{"topicList": slices.Compact(names)})
 }
 
+func (h *Handlers) topicsOfCluster(ctx context.Context, r *request) (answer, error) {
+	if cluster := r.RequiredField("cluster"); r.Err != nil {
+		return answer{}, r.Err
+	} else if cluster != h.options.ClusterName {
+		return classic.JSONAnswer(object{"topicList": []string{}})
+	}
+	return h.topicList(ctx, r)
+}
+
 // topicTable shows the type MIXED, which auto-created topics have, as NORMAL. The Dashboard lists no MIXED topic.
 func (h *Handlers) topicTable(ctx context.Context, r *request) (answer, error) {
 	a, err := h.exportTable(ctx, r, configsyncv1.Kind_KIND_TOPICS, rights.Topic)

@@ -35,6 +35,8 @@ func unsupportedRequestTypes() []classic.RequestType {
 		unsupported(53, "UPDATE_GLOBAL_WHITE_ADDRS_CONFIG", "`updateGlobalWhiteAddr`",
 			"every client needs an account; use `tandemctl account create`"),
 		unsupported(54, "GET_BROKER_CLUSTER_ACL_CONFIG", "`getAclConfig`", "use `tandemctl rights list`"),
+		unsupported(223, "INVOKE_BROKER_TO_GET_CONSUMER_STATUS", "`getConsumeStatus` of the admin library",
+			"use `consumerStatus`, which shows the offsets in each client, or `tandemctl offset lag`"),
 		unsupported(306, "CLEAN_EXPIRED_CONSUMEQUEUE", "`cleanExpiredCQ`", adviceRetention),
 		unsupported(329, "DELETE_EXPIRED_COMMITLOG", "`deleteExpiredCommitLog`", adviceRetention),
 		unsupported(316, "CLEAN_UNUSED_TOPIC", "`cleanUnusedTopic`",
