@@ -22,3 +22,14 @@ func IsDirect(addr string) bool { return IsDirectIn(nil, addr) }
 //
 // Deprecated: See IsDirect.
 func IsDirectIn(n *network.Network, addr string) bool { return n.Nodes().At(localKey(addr)) != nil }
+
+// OnLateAnswer calls f if the client gives a call up at its deadline, without having got the end of the answer.
+//
+// Deprecated: Use WatchAnswer.
+func OnLateAnswer(ctx context.Context, f func()) {
+	WatchAnswer(ctx, func(late bool) {
+		if late {
+			f()
+		}
+	})
+}

@@ -92,7 +92,7 @@ type ServerOptions struct {
 	// OtherProtocol takes over the connections that begin with the length of a frame, or with TLS that offers no
 	// application protocol. It gets them as from Secure, and must not block; nil: they are refused.
 	OtherProtocol func(net.Conn)
-	// WatchLateAnswers makes OnLateAnswer and ConnectionOf work.
+	// WatchLateAnswers makes WatchAnswer and ConnectionOf work, and closes the connections of vanished machines.
 	WatchLateAnswers bool
 	// MayTurnAway makes Server.TurnAway work.
 	MayTurnAway bool

@@ -8,9 +8,22 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// ArrivalTime is how long a connection must outlast an answer for that to count as arrived. The caller of
-// Batch.Forwarded must notice a silent connection sooner.
+// ArrivalTime is how long after an answer the caller of Batch.Written is first asked whether it has arrived.
 const ArrivalTime = 32 * time.Second
+
+// maxUnknownTime is how long the lease of a batch whose arrival is unknown is prolonged. It then ends 45 s later, when
+// RocketMQ has forgotten a silent consumer too.
+const maxUnknownTime = 85 * time.Second
+
+// Arrival is what is known about an answer.
+type Arrival int
+
+// The values of Arrival.
+const (
+	Arrived Arrival = iota
+	Missed
+	ArrivalUnknown // The consumer is silent, and may be busy with the messages.
+)
 
 // arrivals are the forwarded batches about which no consumer has reported through this client, by delivery.
 type arrivals struct {
@@ -22,7 +35,7 @@ type arrivals struct {
 type arrival struct {
 	handle  string
 	written time.Time
-	broken  func() bool
+	state   func() Arrival
 }
 
 func (a *arrivals) drop(delivery uint64) {
@@ -31,17 +44,17 @@ func (a *arrivals) drop(delivery uint64) {
 	delete(a.all, delivery)
 }
 
-func (c *Client) awaitArrival(delivery uint64, handle string, broken func() bool) {
+func (c *Client) awaitArrival(delivery uint64, handle string, state func() Arrival) {
 	a := &c.arrivals
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.timer == nil {
 		a.all, a.timer = map[uint64]arrival{}, time.AfterFunc(ArrivalTime, func() { c.confirmArrivals(false) })
 	}
-	a.all[delivery] = arrival{handle, time.Now(), broken}
+	a.all[delivery] = arrival{handle, time.Now(), state}
 }
 
-// confirmArrivals reports the batches whose connection has outlasted them; when the client closes, the younger ones
+// confirmArrivals reports about the batches that are ArrivalTime old; when the client closes, about the younger ones
 // too. The reports of a failed call are made again, until the coordinator would have ended their leases.
 func (c *Client) confirmArrivals(closing bool) {
 	deliveries, reports := c.arrivals.due(closing)
@@ -49,8 +62,10 @@ func (c *Client) confirmArrivals(closing bool) {
 		if closing {
 			c.post(part)
 		} else if errs := c.settle(c.life, part...); !outage(errs[0]) {
-			for _, delivery := range deliveries[:len(part)] {
-				c.arrivals.drop(delivery)
+			for i, r := range part {
+				if r.GetTransit() == configsyncv1.Transit_TRANSIT_ARRIVED {
+					c.arrivals.drop(deliveries[i])
+				}
 			}
 		}
 		deliveries = deliveries[len(part):]
@@ -72,14 +87,22 @@ func (a *arrivals) due(closing bool) (deliveries []uint64, reports []*report) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for delivery, x := range a.all {
-		switch age := time.Since(x.written); {
-		case age < ArrivalTime && !closing:
-		case x.broken() || age > 4*ArrivalTime:
-			delete(a.all, delivery)
-		default:
-			deliveries = append(deliveries, delivery)
-			reports = append(reports, &report{Handle: x.handle, Outcome: sent, Transit: configsyncv1.Transit_TRANSIT_ARRIVED})
+		age, transit := time.Since(x.written), configsyncv1.Transit_TRANSIT_ARRIVED
+		if age < ArrivalTime && !closing {
+			continue
 		}
+		switch state := x.state(); {
+		case state == Missed || age > 4*ArrivalTime:
+			delete(a.all, delivery)
+			continue
+		case state == Arrived || closing:
+		case age > maxUnknownTime:
+			continue
+		default:
+			transit = configsyncv1.Transit_TRANSIT_UNDER_WAY
+		}
+		deliveries = append(deliveries, delivery)
+		reports = append(reports, &report{Handle: x.handle, Outcome: sent, Transit: transit})
 	}
 	return deliveries, reports
 }

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -9,16 +8,28 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
-func TestOnlyBatchesWhoseConnectionHoldsHaveArrived(t *testing.T) {
-	old, sound, broken := time.Now().Add(-ArrivalTime), func() bool { return false }, func() bool { return true }
-	for closing, want := range map[bool][]uint64{false: {1}, true: {1, 3}} {
-		a := arrivals{all: map[uint64]arrival{
-			1: {"", old, sound}, 2: {"", old, broken}, 3: {"", time.Now(), sound}, 4: {"", time.Now(), broken},
-		}}
-		got, _ := a.due(closing)
-		slices.Sort(got)
-		if !slices.Equal(got, want) {
-			t.Errorf("closing %v: %v, want %v", closing, got, want)
+func TestWhatIsReportedAboutAnArrival(t *testing.T) {
+	const none, arrived, underWay = 0, configsyncv1.Transit_TRANSIT_ARRIVED, configsyncv1.Transit_TRANSIT_UNDER_WAY
+	for _, c := range []struct {
+		age           time.Duration
+		state         Arrival
+		want, closing configsyncv1.Transit
+	}{
+		{0, Arrived, none, arrived},
+		{0, Missed, none, none},
+		{0, ArrivalUnknown, none, arrived},
+		{ArrivalTime, Arrived, arrived, arrived},
+		{ArrivalTime, Missed, none, none},
+		{ArrivalTime, ArrivalUnknown, underWay, arrived},
+		{100 * time.Second, ArrivalUnknown, none, arrived},
+		{100 * time.Second, Arrived, arrived, arrived},
+	} {
+		for closing, want := range map[bool]configsyncv1.Transit{false: c.want, true: c.closing} {
+			a := arrivals{all: map[uint64]arrival{1: {"", time.Now().Add(-c.age), func() Arrival { return c.state }}}}
+			_, reports := a.due(closing)
+			if got := append(reports, nil)[0].GetTransit(); got != want {
+				t.Errorf("%+v, closing %v: %v", c, closing, got)
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"iter"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -108,24 +109,75 @@ func (b *Batch) Confirm(ctx context.Context, n int) {
 	b.Messages, b.c = held, nil
 }
 
-// Forwarded is Done for a caller that has written an answer with the first n messages to a connection, and cannot know
-// whether it arrives. If the connection is broken after ArrivalTime, or this process has crashed, and the consumer has
-// reported nothing about the messages, they are handed out again 45 s after this call, one at a time.
-func (b *Batch) Forwarded(n int, broken func() bool) {
+// Sent is Done for a caller that has written an answer with the first n messages to a connection, and may learn later
+// that it was lost. It then calls lost, which does not wait. Unless the consumer reports something about the messages,
+// they are handed out again 45 s after that call, or after their invisible time if that ends first.
+func (b *Batch) Sent(n int) (lost func()) {
+	c := b.c
+	if c == nil {
+		return func() {}
+	}
+	var handles []string
+	for _, handle := range b.followedLeases(n) {
+		handles = append(handles, handle)
+	}
+	all := b.reports(n, 0, true)
+	if b.Repeated { // The earlier answer may have been reported as lost.
+		all = append(all, transitReports(handles, configsyncv1.Transit_TRANSIT_ARRIVED)...)
+	}
+	c.post(all)
+	b.c = nil
+	return func() { c.post(transitReports(handles, configsyncv1.Transit_TRANSIT_WRITTEN)) }
+}
+
+// Written is Sent for a consumer whose heartbeats would keep a lost batch for hours. So the batch must be shown to have
+// arrived. If state returns Missed after ArrivalTime, or this process has crashed, and the consumer has reported
+// nothing about the messages, they are handed out again 45 s after this call. While state returns ArrivalUnknown, that
+// is put off, to 130 s at most.
+func (b *Batch) Written(n int, state func() Arrival) {
 	if b.c == nil {
 		return
 	}
-	for _, x := range b.details.leases {
-		if x.index < min(n, len(b.Messages)) && b.details.knowsTransit {
-			b.c.awaitArrival(x.delivery, b.Messages[x.index].Handle, broken)
-		}
+	for delivery, handle := range b.followedLeases(n) {
+		b.c.awaitArrival(delivery, handle, state)
 	}
 	b.c.post(b.reports(n, configsyncv1.Transit_TRANSIT_WRITTEN, true))
 	b.c = nil
 }
 
+// Forwarded is Written for a caller that knows only whether the answer is missed.
+//
+// Deprecated: Use Written or Sent.
+func (b *Batch) Forwarded(n int, broken func() bool) {
+	b.Written(n, func() Arrival {
+		if broken() {
+			return Missed
+		}
+		return Arrived
+	})
+}
+
+// followedLeases yields each delivery among the first n messages with a handle, if the coordinator follows arrivals.
+func (b *Batch) followedLeases(n int) iter.Seq2[uint64, string] {
+	return func(yield func(uint64, string) bool) {
+		for _, x := range b.details.leases {
+			if x.index < min(n, len(b.Messages)) && b.details.knowsTransit && !yield(x.delivery, b.Messages[x.index].Handle) {
+				return
+			}
+		}
+	}
+}
+
+func transitReports(handles []string, transit configsyncv1.Transit) []*report {
+	all := make([]*report, len(handles))
+	for i, handle := range handles {
+		all[i] = &report{Handle: handle, Outcome: sent, Transit: transit}
+	}
+	return all
+}
+
 // Prolong keeps the messages leased until stop is called, for a caller that writes them to a slow connection.
-// It comes before Done or Forwarded.
+// It comes before Done, Sent or Written.
 func (b *Batch) Prolong() (stop func()) {
 	c, messages, stopped := b.c, b.Messages, make(chan struct{})
 	if c == nil || !b.details.knowsTransit {

@@ -2,7 +2,7 @@
 // consumer are built on it.
 //
 // Receive leases queue offsets at the config sync node that leads, reads the messages at the master storage, and
-// filters them. The caller passes the batch on and calls Batch.Done, or Batch.Forwarded. Each message then stays
+// filters them. The caller passes the batch on and calls Batch.Done, Sent or Written. Each message then stays
 // invisible to the group until its time is over, or until its handle is given to Ack, ChangeInvisible or DeadLetter, of
 // this client or of any other. Messages that have used up their attempts go to the topic %DLQ%group.
 //

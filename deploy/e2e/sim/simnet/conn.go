@@ -27,6 +27,7 @@ type conn struct {
 
 	in              []segment
 	resetAt         time.Time // when a reset arrives
+	severedAt       time.Time // since when the peer's host cannot respond; zero: it can
 	readBy, writeBy time.Time
 	reading         bool          // a Read waits for wake
 	wake            *time.Timer   // fires when that Read must look again
@@ -51,6 +52,24 @@ func (c *conn) lock() (unlock func()) {
 
 // receives reports whether the link from the peer lets anything through.
 func (c *conn) receives() bool { return c.peer.host().reaches(c.host()) }
+
+func (c *conn) noteSevered() {
+	if peer := c.peer.host(); !peer.off && c.receives() && c.host().reaches(peer) {
+		c.severedAt = time.Time{}
+	} else if c.severedAt.IsZero() {
+		c.severedAt = time.Now()
+	}
+}
+
+// UnansweredTime returns for how long TCP would have tried in vain to reach the peer's host. Package grpcx asks for it
+// in place of TCP_INFO. A process that is frozen does not count, as its system responds.
+func (c *conn) UnansweredTime() time.Duration {
+	defer c.lock()()
+	if c.severedAt.IsZero() {
+		return 0
+	}
+	return time.Since(c.severedAt)
+}
 
 // arm sets the timer of a waiting Read.
 func (c *conn) arm() {

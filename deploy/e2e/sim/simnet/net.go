@@ -88,6 +88,7 @@ func (n *Net) change(f func()) {
 	defer n.mu.Unlock()
 	f()
 	for _, c := range n.conns {
+		c.noteSevered()
 		c.arm()
 	}
 }

@@ -21,9 +21,10 @@ import (
 )
 
 const (
-	// IdleTimeout is how long a silent connection stays open, as in RocketMQ. Clients call every 30 s.
+	// IdleTimeout is how long a connection stays open that is silent or takes no answer, as in RocketMQ. Clients call
+	// every 30 s.
 	IdleTimeout = 2 * time.Minute
-	// stallTimeout is how long a frame may take to arrive, and how long one write may take.
+	// stallTimeout is how long a frame may take to arrive. It holds memory meanwhile, for which other sends wait.
 	stallTimeout = 30 * time.Second
 )
 
@@ -125,7 +126,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		close(c.closed)
 		_ = nc.Close() // The client gets no further answer.
 	})
-	c.writeStallTimer = time.AfterFunc(stallTimeout, c.close)
+	c.writeStallTimer = time.AfterFunc(IdleTimeout, c.close)
 	c.writeStallTimer.Stop()
 	return c
 }

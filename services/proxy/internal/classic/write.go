@@ -233,7 +233,7 @@ func (c *conn) hasFullWrite() bool {
 // write sends what is queued, until there is no more.
 func (c *conn) write() {
 	for out := c.advanceWrite(0); len(out) > 0; out = c.advanceWrite(len(out)) {
-		c.writeStallTimer.Reset(stallTimeout)
+		c.writeStallTimer.Reset(IdleTimeout)
 		if _, err := c.netConn.Write(out); err != nil {
 			c.close()
 		}

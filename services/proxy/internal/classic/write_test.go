@@ -26,7 +26,7 @@ func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	defer nc.Close()
 	want := bytes.Repeat([]byte("eleven byte"), 1<<20)
 	c := &conn{server: new(Server), netConn: nc, socket: socketOf(nc), close: func() {}}
-	c.writeStallTimer = time.NewTimer(stallTimeout)
+	c.writeStallTimer = time.NewTimer(IdleTimeout)
 	c.queuedChunks = []writeChunk{{frames: want[:5]}, {frames: want[5:]}}
 	c.addUnsentBytes(len(want))
 	c.flushNonBlocking()

@@ -54,19 +54,29 @@ func (a answer) batch(ctx context.Context, b core.Batch) error {
 	if err != nil {
 		return err
 	}
-	grpcx.OnLateAnswer(a.stream.Context(), func() {
-		to.late.Store(true)
-		if bytes > smallAnswer {
-			to.tooSlow(bytes, n)
-		}
-	})
-	if q := a.req.GetMessageQueue(); a.req.GetAutoRenew() {
-		to.conn.awaitReceive(assignment{to.own, q.GetTopic().GetName(), b.From.Name, q.GetId()}, to)
-	}
-	b.Forwarded(n, to.missed)
+	a.follow(to, b, n, bytes)
 	a.s.core.Delivered.Add(int64(n))
 	access.CallerFrom(ctx).Received(int(bytes))
 	return nil
+}
+
+// follow reports the first n messages as sent, and has them come again if the answer is lost. Without evidence of that,
+// a simple consumer has the invisible time that it has asked for.
+func (a answer) follow(to *recipient, b core.Batch, n int, bytes int64) {
+	push, lost := a.req.GetAutoRenew(), func() { to.lost.Store(true) }
+	if !push {
+		lost = b.Sent(n)
+	}
+	to.answer = grpcx.WatchAnswer(a.stream.Context(), func(late bool) {
+		lost()
+		if late && bytes > smallAnswer {
+			to.tooSlow(bytes, n)
+		}
+	})
+	if q := a.req.GetMessageQueue(); push {
+		to.conn.awaitReceive(assignment{to.own, q.GetTopic().GetName(), b.From.Name, q.GetId()}, to)
+		b.Written(n, to.arrival)
+	}
 }
 
 // paced sends the first messages, and returns their number and size. It begins none after a third of the time up to
@@ -120,9 +130,12 @@ type recipient struct {
 	s                        *Server
 	conn                     *connection
 	client, own, group, peer string
-	polling                  time.Duration // of a push consumer
-	late                     atomic.Bool   // the client has given the receive up
-	followed                 atomic.Bool   // its next receive has come on the same connection
+	answer                   *grpcx.Answer
+
+	// These are of a push consumer.
+	polling  time.Duration
+	lost     atomic.Bool // there is evidence that it lacks the answer
+	followed atomic.Bool // its next receive has come on the same connection
 }
 
 func (a answer) recipient(ctx context.Context) *recipient {
@@ -136,9 +149,22 @@ func (a answer) recipient(ctx context.Context) *recipient {
 	return to
 }
 
-// missed reports whether the answer may not have arrived. A push consumer receives again only when it has got the
-// answer or given it up, so a break after that has lost nothing.
-func (r *recipient) missed() bool { return r.late.Load() || r.conn.Broken() && !r.followed.Load() }
+// arrival says what has become of the answer to a push consumer. That receives again only when it has got the answer or
+// given it up, so a break after that has lost nothing. An earlier break counts as a loss without proof: the consumer
+// would otherwise connect anew, and its heartbeats would keep for hours what a killed relay has taken along.
+func (r *recipient) arrival() coordinator.Arrival {
+	switch {
+	case r.lost.Load():
+		return coordinator.Missed
+	case r.followed.Load():
+		return coordinator.Arrived
+	case r.answer.Interrupted():
+		return coordinator.Missed
+	case !r.conn.Broken() && r.conn.Silence() >= silentAfter:
+		return coordinator.ArrivalUnknown
+	}
+	return coordinator.Arrived
+}
 
 // tooSlow notes that an answer of this size did not reach the client in time. A single message cannot be made smaller,
 // so the client is asked to wait longer.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
-	"github.com/tandemlog/tandem/pkg/client/coordinator"
 )
 
 type silence func() time.Duration
@@ -30,7 +29,7 @@ func TestHowLongASilentPushConsumerKeepsItsMessages(t *testing.T) {
 		var now time.Duration
 		began, renewed := time.Now(), renewedFor(c.language)
 		conn := silence(func() time.Duration { return max(0, now-c.lastBytes) })
-		all.note("a", &pushConsumer{member: &coordinator.Member{}, conn: conn}, renewed, began)
+		all.note("a", pushConsumer{conn: conn}, renewed, began)
 		until := renewed
 		for ; now < until; now += second {
 			if len(all.due(began.Add(now), func(string) bool { return now < c.streamEnds })) > 0 {
@@ -40,6 +39,26 @@ func TestHowLongASilentPushConsumerKeepsItsMessages(t *testing.T) {
 		if now != c.want || len(all.all) > 0 {
 			t.Errorf("%s: it keeps them for %v, want %v; %d consumers are left", name, now, c.want, len(all.all))
 		}
+	}
+}
+
+// Its heartbeats go to other proxies. The last one came at some time in the 10 s before its last receive here.
+func TestABlockedPushConsumerKeepsItsMessagesAtTheProxyOfItsStream(t *testing.T) {
+	const second, lastReceive = time.Second, 200 * time.Second
+	var all pushConsumers
+	var now time.Duration
+	began, renewed := time.Now(), renewedFor(v2.Language_NODE_JS)
+	until := lastReceive - 10*second + renewed
+	for ; now < until; now += second {
+		if now <= lastReceive && now%(5*second) == 0 {
+			all.noteReceive("a", pushConsumer{}, renewed, began.Add(now))
+		}
+		if len(all.due(began.Add(now), func(string) bool { return true })) > 0 {
+			until = max(until, now+renewed)
+		}
+	}
+	if got := now - lastReceive; got != 120*second || len(all.all) > 0 {
+		t.Errorf("it keeps them for %v; %d consumers are left", got, len(all.all))
 	}
 }
 

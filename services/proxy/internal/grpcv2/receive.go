@@ -53,6 +53,7 @@ func (s *Server) answerReceive(
 		}
 		if q := req.GetMessageQueue(); terms.Renew && !r.Resumed() {
 			connectionOf(ctx).noteReceive(assignment{ownID(ctx), terms.Topic, q.GetBroker().GetName(), q.GetId()})
+			s.pushed.noteReceive(ownID(ctx), pushConsumerOf(ctx, terms.Group), terms.Invisible, time.Now())
 		}
 		if batch, err = s.receive(ctx, r, req, terms); err == nil {
 			batch, err = permitted(access.CallerFrom(ctx), terms.Topic, batch)

@@ -1,0 +1,154 @@
+package grpcx
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/net/http2"
+)
+
+// scriptedConn is a client whose bytes and errors a test dictates.
+type scriptedConn struct {
+	net.Conn
+	pending           bytes.Buffer
+	readErr, writeErr error
+	lastAck           time.Time // set while TCP tries in vain
+	closed            bool
+}
+
+func (c *scriptedConn) Read(b []byte) (int, error) {
+	if c.pending.Len() == 0 {
+		return 0, c.readErr
+	}
+	return c.pending.Read(b)
+}
+
+func (c *scriptedConn) Write(b []byte) (int, error) { return len(b), c.writeErr }
+func (c *scriptedConn) Close() error                { c.closed = true; return nil }
+
+func (c *scriptedConn) UnansweredTime() time.Duration {
+	if c.lastAck.IsZero() {
+		return 0
+	}
+	return time.Since(c.lastAck)
+}
+
+// exchange is a watched connection with one answer, on stream 3.
+type exchange struct {
+	t      *testing.T
+	peer   *scriptedConn
+	conn   *watchedConn
+	answer *Answer
+	lost   string
+}
+
+func (x *exchange) comes(write func(*http2.Framer) error) {
+	if err := write(http2.NewFramer(&x.peer.pending, nil)); err != nil {
+		x.t.Fatal(err)
+	}
+	_, _ = x.conn.Read(make([]byte, 1<<10))
+}
+
+func (x *exchange) call(stream uint32) {
+	x.comes(func(f *http2.Framer) error { return f.WriteHeaders(http2.HeadersFrameParam{StreamID: stream}) })
+}
+
+func (x *exchange) finish(streams ...uint32) {
+	for _, stream := range streams {
+		_ = http2.NewFramer(x.conn, nil).WriteHeaders(http2.HeadersFrameParam{StreamID: stream, EndStream: true})
+	}
+}
+
+func (x *exchange) reset(after time.Duration, code http2.ErrCode) {
+	<-time.After(after)
+	x.comes(func(f *http2.Framer) error { return f.WriteRSTStream(3, code) })
+}
+
+func (x *exchange) end(err error) {
+	x.peer.readErr = err
+	_, _ = x.conn.Read(make([]byte, 1))
+	_ = x.conn.Close()
+}
+
+// wait lets time pass, and does what gRPC does if the connection is given up meanwhile.
+func (x *exchange) wait(d time.Duration) {
+	<-time.After(d)
+	if synctest.Wait(); x.peer.closed {
+		x.end(net.ErrClosed)
+	}
+}
+
+const answerDeadline = 8 * time.Second
+
+// In each scene, the calls 1 and 3 were opened a second ago.
+var answerFates = map[string]struct {
+	play               func(x *exchange)
+	lost               string
+	interrupted, stays bool
+}{
+	"closed after its calls":        {play: func(x *exchange) { x.finish(1, 3); x.end(io.EOF) }},
+	"closed to cancel a later call": {play: func(x *exchange) { x.finish(1, 3); x.call(5); x.end(io.EOF) }},
+	"reset after GOAWAY": {play: func(x *exchange) {
+		x.finish(1, 3)
+		x.comes(func(f *http2.Framer) error { return f.WriteGoAway(0, http2.ErrCodeNo, nil) })
+		x.end(syscall.ECONNRESET)
+	}},
+	"reset":                     {interrupted: true, play: func(x *exchange) { x.finish(1, 3); x.end(syscall.ECONNRESET) }},
+	"closed with an older call": {interrupted: true, play: func(x *exchange) { x.finish(3); x.end(io.EOF) }},
+	"closed in the answer":      {lost: "lost", interrupted: true, play: func(x *exchange) { x.finish(1); x.end(io.EOF) }},
+	"the last write fails": {interrupted: true, play: func(x *exchange) {
+		x.peer.writeErr = syscall.EPIPE
+		x.finish(1, 3)
+		x.end(io.EOF)
+	}},
+	"reset long after the deadline": {play: func(x *exchange) {
+		x.finish(3)
+		x.wait(answerDeadline + watchBeyond + time.Second)
+		x.call(5)
+		x.end(syscall.ECONNRESET)
+	}},
+	"cancelled at the deadline": {
+		lost: "late", stays: true, play: func(x *exchange) { x.finish(3); x.reset(answerDeadline, http2.ErrCodeCancel) },
+	},
+	"cancelled at once": {stays: true, play: func(x *exchange) { x.finish(3); x.reset(0, http2.ErrCodeCancel) }},
+	"ended without an error after a job": {
+		stays: true, play: func(x *exchange) { x.finish(3); x.reset(time.Minute, http2.ErrCodeNo) },
+	},
+	"busy for an hour": {stays: true, play: func(x *exchange) { x.finish(3); x.wait(time.Hour) }},
+	"vanished before the answer": {lost: "lost", interrupted: true, play: func(x *exchange) {
+		x.peer.lastAck = time.Now().Add(-time.Second)
+		x.finish(3)
+		x.wait(vanishedAfter)
+	}},
+	"vanished after the answer": {interrupted: true, play: func(x *exchange) {
+		x.finish(3)
+		x.peer.lastAck = time.Now()
+		x.wait(vanishedAfter)
+	}},
+}
+
+func TestWhatCountsAsEvidenceOfALostAnswer(t *testing.T) {
+	for name, c := range answerFates {
+		synctest.Test(t, func(t *testing.T) {
+			x := &exchange{t: t, peer: &scriptedConn{}}
+			x.conn = newWatchedConn(x.peer, x.peer, nil)
+			defer x.conn.Close()
+			x.peer.pending.WriteString(http2.ClientPreface)
+			x.call(1)
+			x.call(3)
+			x.wait(time.Second)
+			x.answer = &Answer{conn: x.conn, stream: 3, written: time.Now(), deadline: time.Now().Add(answerDeadline)}
+			x.answer.lost = func(late bool) { x.lost += map[bool]string{false: "lost", true: "late"}[late] }
+			x.conn.watch(x.answer)
+			c.play(x)
+			if x.lost != c.lost || x.answer.Interrupted() != c.interrupted || x.peer.closed == c.stays {
+				t.Errorf("%s: evidence %q, interrupted %v, closed %v", name, x.lost, x.answer.Interrupted(), x.peer.closed)
+			}
+		})
+	}
+}
