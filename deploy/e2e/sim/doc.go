@@ -66,6 +66,11 @@
 //   - lite changes, by seed: resets; resent dead letters; changed queues and attributes; a deleted lite group or
 //     parent.
 //
+// With an odd seed, a run of three minutes or more ends with `jobs`, unless it has retention. Simple and push consumers
+// work on one message for 1 to 3 minutes. Half of them block meanwhile, as in Node.js, a push consumer for 110 s at most.
+// Half of them are behind a relay that closes its connection after each call. No other member may get such a message
+// (`repeated`), and its acknowledgement must succeed.
+//
 // Every seventh seed (6, 13, 20) limits the rate at which slaves and standbys catch up.
 //
 // Every third seed (2, 5, 8 and so on) enforces rights, and every fourth (4, 8, 12) has retention. With retention the

@@ -265,7 +265,7 @@ func (r *run) playEpisodes(ctx context.Context) bool {
 			return false
 		}
 	}
-	if !r.playLoads(ctx) {
+	if !r.playLoads(ctx) || !r.playJobs(ctx) {
 		return false
 	}
 	r.loseForGood(ctx)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -31,6 +32,9 @@ type channel struct {
 	addresses []resolver.Address
 	// balanced makes it leave a silent proxy by itself, as a balancer does.
 	balanced bool
+	// relayed makes each call on a connection of its own.
+	relayed      bool
+	blockedUntil atomic.Pointer[time.Time] // see block
 
 	mu   sync.Mutex
 	conn *grpc.ClientConn // nil: the next call connects
@@ -45,6 +49,10 @@ func newChannel(c client, addresses []string) *channel {
 }
 
 func (ch *channel) service() v2.MessagingServiceClient {
+	ch.awaitEventLoop()
+	if ch.relayed {
+		return v2.NewMessagingServiceClient(relay{ch.owner})
+	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if ch.conn == nil {
@@ -75,10 +83,11 @@ func (ch *channel) open() *grpc.ClientConn {
 
 func (ch *channel) dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := ch.owner.o.Network.Dial(ctx, "tcp", addr)
-	if err == nil {
-		ch.owner.logf("connects to %s", addr)
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	ch.owner.logf("connects to %s", addr)
+	return loopConn{conn, ch}, nil
 }
 
 // close ends the connection. A later call connects anew.
