@@ -228,7 +228,7 @@ interop: build ## Replicate between Tandem and the real RocketMQ 4.9.7 to 5.5.0.
 # How nodes run: as separate services, as brokers, or mixed.
 FORM ?= services
 
-# It needs Java 17, Maven, pip, npm and Cargo.
+# It needs Java 17, Maven, pip, npm and Cargo, and for some layouts nginx with its stream module, and haproxy.
 # Variables: CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1
 .PHONY: clients
 clients: build ## Run RocketMQ's gRPC and classic clients, Spring and mqadmin against the proxy.
@@ -358,7 +358,8 @@ failover: build ## Measure how soon a ledger has a new leader after kill -9.
 
 ##@ Continuous integration
 
-NIGHTLY := vulnerabilities test-portable nightly-simulate nightly-zones nightly-procedures nightly-compose nightly-pauses
+NIGHTLY := vulnerabilities test-portable nightly-simulate nightly-zones nightly-procedures nightly-compose nightly-pauses \
+  nightly-relays
 
 # A scene that lacks a tool fails here, where it would else be skipped.
 ci-code ci-system ci-processes $(NIGHTLY): export TANDEM_TEST_STRICT := 1
@@ -433,6 +434,9 @@ nightly-compose: images ## Build the images, and run the demo in their container
 	@$(MAKE) compose-demo
 
 nightly-pauses: pauses ## Run all scenes of pauses, with brokers and with separate services.
+
+nightly-relays: ## Run jobs of minutes behind nginx and HAProxy.
+	@$(MAKE) clients CLIENTS=java-5.2.2,node LAYOUTS=nginx-grpc,nginx-stream,haproxy-http,haproxy-tcp
 
 ##@ Releases, deployments and tools
 

@@ -10,7 +10,7 @@ permissions:
 
 jobs:
   nightly:
-    # This image has Maven and Docker.
+    # This image has Maven, Node and Docker.
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
@@ -28,6 +28,8 @@ jobs:
           java-version: "17"
       - name: Allow the user namespaces in which tests get a network of their own
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Install the relays that tests put before the proxies
+        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends haproxy libnginx-mod-stream nginx
       - run: make nightly
       - if: failure()
         run: .ci/logs logs.tar.gz

@@ -112,7 +112,7 @@ func (c *Client) javaRecipe(version string) (files []string, steps [][]string, r
 		sources = append([]string{"Lite.java", "Priority.java"}, sources...)
 	}
 	if c.Name == JavaNew {
-		sources = append([]string{"RecentLite.java"}, sources...)
+		sources = append([]string{"RecentLite.java", "Jobs.java"}, sources...)
 	}
 	steps = [][]string{
 		{"mvn", "-q", "-B", "-Drelease=" + version, "dependency:copy-dependencies", "-DoutputDirectory=lib"},

@@ -18,6 +18,7 @@ public final class RecentLite extends Lite {
         Map<String, Suite.Scenario> all = scenarios();
         all.put("lite-suspend", RecentLite::suspend);
         all.put("lite-simple", RecentLite::received);
+        Jobs.addTo(all);
         run(args, all);
     }
 

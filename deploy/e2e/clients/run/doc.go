@@ -17,6 +17,8 @@
 //     the group has three nodes, and its master changes. Runs steady, push, fifo, share and tx-commit. With separate
 //     services, the classic Java client 5 takes part too.
 //   - failover: two proxies before a group of three, whose master is killed. Runs only the scenario of that name.
+//   - nginx-grpc, nginx-stream, haproxy-http, haproxy-tcp: two proxies behind a real relay, with the files in relays/.
+//     Java 5.2.2 and Node run the jobs, send-receive and tx-check. The relay is reloaded when a job-fifo has begun.
 //
 // # Scenarios
 //
@@ -37,6 +39,10 @@
 //   - share, restart, new-group: two consumers share 400 messages; a consumer goes on where it stopped; a new group
 //     gets a young topic's old messages.
 //   - steady: 20 s of sends, receives and acknowledgements have no error and no repeat.
+//   - job-simple, job-push, job-fifo: a job of 150 s runs once, although another member asks for messages. In an
+//     ordered group the next message follows it.
+//   - job-blocking, job-blocking-fifo (Node): the same for a job that blocks the event loop. The push consumer's takes
+//     100 s, as RocketMQ too forgets a consumer without heartbeats after two minutes.
 //   - tls: Java clients with TLS and with plain text use the same port.
 //   - batch, send-kinds (classic): batches, and async, one-way and compressed messages come once each.
 //   - delay-level, broadcast, request-reply, assignment (classic): levels come on time; two consumers get all; ten
@@ -68,8 +74,8 @@
 // client runs those scenarios of priorities and lite topics that features.go lists for it. The programs are in
 // deploy/e2e/clients/programs; those for Go are modules of their own.
 //
-// The clients of the classic protocol run in all layouts but restarts. They reach two proxies through a balancer of
-// connections, and each of two broker groups at an address of its own. They run these scenarios:
+// The clients of the classic protocol run in all layouts but restarts and the relays. They reach two proxies through
+// a balancer of connections, and each of two broker groups at an address of its own. They run these scenarios:
 //
 //   - classic-5.3.3, classic-4.9.7 (Java): all that the client has calls for.
 //   - classic-4.4.0 (Java), which sends to the port two below the route's port: push, batch, send-kinds, fifo,

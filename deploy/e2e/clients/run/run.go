@@ -165,6 +165,10 @@ func (r *run) judge(ctx context.Context, s *site, c *clients.Client, layout stri
 			s.killMaster(ctx)
 			must.Do(os.WriteFile(filepath.Join(home, "killed"), nil, 0o600))
 		}
+		if lines.Text() == "reload the relay" {
+			s.relay.reloadNow(ctx)
+			r.Say("the relay is reloaded during a job of %s", c.Name)
+		}
 		var result struct {
 			Scenario, Detail string
 			OK               bool

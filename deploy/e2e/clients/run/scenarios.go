@@ -12,13 +12,13 @@ import (
 )
 
 // scenarios are begun in this order, several at a time: the long ones first.
-var scenarios = append([]string{
+var scenarios = slices.Concat(jobScenarios, []string{
 	"retry-dlq", "tx-check", "tx-rollback", "restart", "steady", "share", "send-receive", "push", "tag-filter",
 	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
 	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
 	"err-secret", "err-right", "batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace", "admin",
 	"failover",
-}, featureScenarios...)
+}, featureScenarios)
 
 // restartScenarios are played in the layout restarts.
 var restartScenarios = []string{"steady", "push", "fifo", "share", "tx-commit"}
@@ -76,6 +76,10 @@ var springScenarios = map[string][]string{
 // applies reports whether a client runs a scenario in a layout.
 func applies(scenario, client, layout string) bool {
 	switch {
+	case slices.Contains(relayLayouts, layout):
+		return appliesBehindRelay(scenario, client)
+	case slices.Contains(jobScenarios, scenario):
+		return false
 	case layout == failover || scenario == "failover":
 		return layout == failover && scenario == "failover" && client == clients.ClassicCpp
 	case springScenarios[client] != nil:
@@ -127,7 +131,7 @@ func (s *site) create(ctx context.Context, scenario, name string) {
 	}
 	topics, kind, group := []string{name}, "NORMAL", &config.Group{Name: name}
 	switch scenario {
-	case "fifo", "fifo-retry":
+	case "fifo", "fifo-retry", "job-fifo", "job-blocking-fifo":
 		kind, group.ConsumeMessageOrderly = "FIFO", true
 	case "delay-time", "recall", "err-delay":
 		kind = "DELAY"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
@@ -36,9 +37,16 @@ func TestProtos(t *testing.T) {
 
 // TestLayout has one scene for each layout, because all clients play their scenarios on one cluster.
 func TestLayout(t *testing.T) {
-	for _, layout := range []string{one, two, brokers, restarts, failover} {
+	for _, layout := range append([]string{one, two, brokers, restarts, failover}, relayLayouts...) {
 		t.Run(layout, func(t *testing.T) {
+			program, _, relayed := strings.Cut(layout, "-")
+			if relayed {
+				t.Parallel() // Its clients mostly wait.
+			}
 			rig.PlayForms(t, func(ctx context.Context, scene *rig.Run) {
+				if relayed {
+					rig.Need(relayPrograms[program].path)
+				}
 				r := &run{Run: scene, rights: *withRights}
 				r.scenarios = slices.DeleteFunc(slices.Clone(choice(*chosenScenarios).of(scenarios)),
 					func(n string) bool { return !r.rights && slices.Contains(rightsOnly, n) })

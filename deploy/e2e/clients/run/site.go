@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -38,6 +39,7 @@ type site struct {
 	proxies  []*cluster.Node
 	balancer net.Listener // of calls
 	front    *faults.Link // the balancer of connections, in the layout restarts
+	relay    *relay       // in relayLayouts
 	turn     atomic.Uint32
 	classic  []classicAddress // the first is the name server
 	links    []*faults.Link   // the balancers of classic
@@ -88,9 +90,11 @@ func (s *site) start(ctx context.Context, layout string, r *rig.Run) {
 		s.awaitReady(ctx, n)
 		s.endpoint = n.ProxyAddr
 	}
-	switch layout {
-	case one:
-	case restarts:
+	switch {
+	case layout == one:
+	case slices.Contains(relayLayouts, layout):
+		s.startRelay(ctx, layout, r.Root)
+	case layout == restarts:
 		s.front = must.Get(s.groups[0].Link(s.proxy(0).ProxyAddr))
 		s.endpoint = s.front.Addr()
 	default:
@@ -101,6 +105,9 @@ func (s *site) start(ctx context.Context, layout string, r *rig.Run) {
 }
 
 func (s *site) close() {
+	if s.relay != nil {
+		s.relay.stop()
+	}
 	for _, l := range s.links {
 		l.Close()
 	}
