@@ -126,8 +126,9 @@ startWait: 3s
 syncInterval: 1m0s
 # How long the node waits for another node that has stopped answering a request.
 syncTimeout: 10s
-# How often changed tables are written to their JSON files, at most 5s. Committed offsets reach the
-# journal on the disk within this time or 200ms, whichever is shorter.
+# How often changed tables are written to their JSON files, at most 5s. A large file waits this time
+# for each 512 KiB of its size, as the journal has all changes. Committed offsets reach the journal
+# on the disk within this time or 200ms, whichever is shorter.
 flushConsumerOffsetInterval: 5s
 # The most queues that a topic may have in this broker group. The range is 1 to 65535.
 maxTopicQueueNums: 65535

@@ -61,7 +61,8 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 	"syncInterval": "How often a slave compares its topics, consumer groups and offsets with the master's. Changes " +
 		"normally arrive within a second, without this comparison.",
 	"syncTimeout": "How long the node waits for another node that has stopped answering a request.",
-	"flushConsumerOffsetInterval": "How often changed tables are written to their JSON files, at most 5s. Committed " +
+	"flushConsumerOffsetInterval": "How often changed tables are written to their JSON files, at most 5s. A large " +
+		"file waits this time for each 512 KiB of its size, as the journal has all changes. Committed " +
 		"offsets reach the journal on the disk within this time or 200ms, whichever is shorter.",
 	"maxTopicQueueNums": "The most queues that a topic may have in this broker group. The range is 1 to 65535.",
 	"routeGraceTime": "How long proxies still accept sends to a queue after it was closed for writing. Keep it " +

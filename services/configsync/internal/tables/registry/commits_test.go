@@ -343,3 +343,37 @@ func TestNeverBackwardsUnderLoad(t *testing.T) {
 		t.Errorf("%+v saved, %+v known", saved, q)
 	}
 }
+
+func TestALargeFileIsRewrittenLessOften(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		r, err := Open(newDisk(t), "/c", Options{})
+		must(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- r.Run(ctx) }()
+		var abandoned []table.Commit // They make a file of a little more than 2 MiB.
+		for i := range 8000 {
+			abandoned = append(abandoned, table.Commit{Topic: "T", Group: fmt.Sprintf("%0250d", i)})
+		}
+		_, err = r.CommitOffsets(ctx, abandoned, true)
+		must(t, err)
+		saves := map[time.Time]bool{}
+		for second := range int64(50) {
+			_, err = r.CommitOffsets(ctx, []table.Commit{at(second)}, true)
+			must(t, err)
+			<-time.After(time.Second)
+			if savedAt := r.State(entry.ConsumerOffsets).FileSavedAt; !savedAt.IsZero() {
+				saves[savedAt] = true
+			}
+		}
+		if got := offsetOf(reopen(t, r, memfs.OnlySynced)); got != 49 || len(saves) < 2 || len(saves) > 3 {
+			t.Errorf("the file was written %d times in 50 s, and a crash leaves the offset %d", len(saves), got)
+		}
+		cancel()
+		must(t, <-done)
+		if s := r.State(entry.ConsumerOffsets); s.VersionInFile != s.Version {
+			t.Errorf("at the end: %+v", s)
+		}
+		must(t, r.Close())
+	})
+}

@@ -8,7 +8,7 @@
 // The first line of the diagram is the path of a change: it is queued, applied to a new version of the table, written
 // to the journal, and published. The arrow ~> means that publishing wakes those who wait on ChangeCount. The second
 // line shows that commits of consumer offsets are buffered, and then saved as one change. The third line shows that Run
-// periodically rewrites the JSON files that are out of date.
+// periodically rewrites the JSON files that are out of date. It rewrites a large file less often.
 //
 // A change is saved before it is published. So every table that Snapshot returns, and that slaves and watchers receive,
 // survives a crash. A change is confirmed after the journal is synced, and concurrent changes share one sync.

@@ -66,6 +66,18 @@ func (s *tableStore) lockDisk(ctx context.Context) error {
 	}
 }
 
+// bytesPerSaveInterval is how much of a JSON file is rewritten in one FileSaveInterval, on average.
+const bytesPerSaveInterval = 512 << 10
+
+// isFileSaveDue reports whether it is time to rewrite the JSON file. The journal has all changes, so a large file can
+// wait in proportion to its size, unless the journal has grown by as much. It must not be called during a save.
+func (s *tableStore) isFileSaveDue() bool {
+	state, size := s.registry.State(s.kind), int64(s.jsonFileSize)+s.segmentSizeAtSave
+	intervals := time.Duration(size / bytesPerSaveInterval)
+	return intervals <= 1 || state.SaveError != nil || state.CurrentSegmentBytes-s.segmentSizeAtSave > size ||
+		time.Since(state.FileSavedAt) >= s.registry.opts.FileSaveInterval*intervals
+}
+
 // saveFileIfChanged writes the JSON file if the table has changed. It must not be called concurrently. Readers and
 // changes go on while the file is written.
 func (s *tableStore) saveFileIfChanged(ctx context.Context) error {
@@ -106,7 +118,12 @@ func (s *tableStore) beginFileSave() (t *table.Table, due bool, err error) {
 	if err := s.registry.checkUsable(); err != nil {
 		return t, true, err
 	}
-	return t, true, s.disk.RotateJournalFor(t)
+	if err := s.disk.RotateJournalFor(t); err != nil {
+		return t, true, err
+	}
+	s.segmentSizeAtSave = s.disk.CurrentSegmentSize()
+	s.updateState(func(k *TableState) { k.CurrentSegmentBytes = s.segmentSizeAtSave })
+	return t, true, nil
 }
 
 func (s *tableStore) replaceFile(t *table.Table) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Run saves the buffered commits every commitInterval and writes the JSON files every FileSaveInterval, until ctx ends:
+// Run saves the buffered commits every commitInterval and writes the JSON files that are due, until ctx ends:
 // then it saves and writes everything once more. It ends with ErrFaulted when a sync fails.
 func (r *Registry) Run(ctx context.Context) error {
 	commits := time.NewTicker(min(commitInterval, r.opts.FileSaveInterval))
@@ -26,7 +26,7 @@ func (r *Registry) Run(ctx context.Context) error {
 		case <-commits.C:
 			err = r.FlushCommits(ctx)
 		case <-saves.C:
-			err = r.saveFiles(ctx)
+			err = r.saveChosenFiles(ctx, (*tableStore).isFileSaveDue)
 			r.dropStaleChunks()
 			saves.Reset(r.nextSaveDelay())
 		case <-r.saveFilesNow:
@@ -56,8 +56,15 @@ func (r *Registry) saveAtStop(ctx context.Context) error {
 
 // saveFiles writes the JSON files of the tables that have changed.
 func (r *Registry) saveFiles(ctx context.Context) error {
+	return r.saveChosenFiles(ctx, func(*tableStore) bool { return true })
+}
+
+func (r *Registry) saveChosenFiles(ctx context.Context, chosen func(*tableStore) bool) error {
 	var errs []error
 	for _, kind := range entry.Kinds() {
+		if !chosen(r.stores[kind]) {
+			continue
+		}
 		if err := r.stores[kind].saveFileIfChanged(ctx); err != nil {
 			r.metrics.countSaveFailure(kind)
 			errs = append(errs, err)

@@ -38,8 +38,9 @@ type tableStore struct {
 	diskLock chan struct{} // capacity 1: a lock on the following fields
 	disk     *disk.TableFiles
 
-	jsonFileSize    int        // the last size of the JSON file; only saveFileIfChanged uses it
-	fullTableChunks chunkCache // the complete table as slaves fetch it
+	jsonFileSize      int        // the last size of the JSON file; only the goroutine that saves it uses this
+	segmentSizeAtSave int64      // the size of the journal's base that was written with that file
+	fullTableChunks   chunkCache // the complete table as slaves fetch it
 
 	sampledChanges tabletrace.RecentChanges
 
