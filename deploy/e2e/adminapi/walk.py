@@ -70,6 +70,7 @@ def consumer_groups(api: API) -> None:
     api.UpdateConsumerGroup(group={"name": "billing", "retry_max_times": 3}, update_mask={"paths": ["retry_max_times"]})
     equal([g.retry_max_times for g in api.GetConsumerGroup(name="billing").group.brokers.values()], [3, 3])
     equal([g.name for g in pages(api.ListConsumerGroups, "groups", prefix="billing")], ["billing", "billing-eu"])
+    equal(api.DeleteIdleConsumerGroups(idle_for={"seconds": 3600}).deleted, 0)
     equal(api.DeleteConsumerGroup(name="billing-eu").brokers, BOTH)
     ask_harness("traffic")
     equal([m.client_id for m in pages(api.ListMembers, "members", group="billing")], ["worker"])

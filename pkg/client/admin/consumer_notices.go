@@ -22,8 +22,12 @@ import (
 const (
 	// A lag grows if a message of it has arrived within growingFor. A dead letter is new for newFor.
 	growingFor, newFor = 10 * time.Minute, time.Hour
-	// maxDescribed bounds the consumer groups whose members are looked up. Those with the largest lag come first.
+	// justUsedFor is longer than the pauses between the commits of a running consumer.
+	justUsedFor = 10 * time.Second
+	// maxDescribed bounds the consumer groups whose members are looked up. Those that were used last come first.
 	maxDescribed = 100
+	// maxIdleRead bounds the idle consumer groups whose lag is read, so that abandoned ones cost no time.
+	maxIdleRead = 1000
 	// describedAtOnce bounds the concurrent lookups in one broker group.
 	describedAtOnce = 25
 )
@@ -49,6 +53,9 @@ type leftOver struct {
 	lag, dead int64
 	// arrived and died are the store times of the newest message of the lag, and of the newest waiting dead letter.
 	arrived, died time.Time
+	// used is when the consumer group was last used, if that is known.
+	used       time.Time
+	hasMembers bool
 }
 
 type leftOvers map[string]*leftOver
@@ -68,10 +75,11 @@ func later(a, b time.Time) time.Time {
 }
 
 // ConsumerNotices finds the consumer groups whose lag has grown in the last ten minutes while they have no members,
-// and those with dead letters of the last hour that were not resent. It reads the lag of all consumer groups, so it
-// should not be polled as often as Status. With a *PartialError the notices cover the broker groups that have answered.
+// and those with dead letters of the last hour that were not resent. Those that were used last come first. It reads
+// the lag of all consumer groups in use and of 1,000 idle ones, so it should not be polled as often as Status.
+// With a *PartialError the notices cover the broker groups that have answered.
 func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error) {
-	scan := c.newLagScan(LagFilter{})
+	scan := c.newLagScan(LagFilter{MaxIdleGroups: maxIdleRead})
 	parts, failed := eachWithLag(ctx, scan, c.readLeftOvers)
 	all := leftOvers{}
 	var answered []*Broker
@@ -80,6 +88,7 @@ func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error)
 			sum := all.of(group)
 			sum.lag, sum.dead = sum.lag+b.lag, sum.dead+b.dead
 			sum.arrived, sum.died = later(sum.arrived, b.arrived), later(sum.died, b.died)
+			sum.used, sum.hasMembers = later(sum.used, b.used), sum.hasMembers || b.hasMembers
 		}
 		if b, err := c.Broker(part.Broker); err == nil {
 			answered = append(answered, b)
@@ -93,12 +102,25 @@ func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error)
 	return all.notices(now, unread), c.withFailedOthers(scan, failed)
 }
 
-// growing returns the consumer groups whose lag has grown lately, with the largest lag first.
+// growing returns the consumer groups whose lag has grown lately, and that may have no members. Those that were used
+// last come first, and then those with the largest lag. A consumer group that is used right now must not crowd them out.
 func (all leftOvers) growing(now time.Time) []string {
 	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(group string) bool {
-		return all[group].lag == 0 || now.Sub(all[group].arrived) > growingFor
+		return all[group].lag == 0 || all[group].hasMembers || now.Sub(all[group].arrived) > growingFor
 	})
-	slices.SortStableFunc(groups, func(a, b string) int { return cmp.Compare(all[b].lag, all[a].lag) })
+	stoppedAt := func(group string) int64 {
+		switch used := all[group].used; {
+		case used.IsZero():
+			return 0
+		case now.Sub(used) < justUsedFor:
+			return 1
+		default:
+			return used.Unix()
+		}
+	}
+	slices.SortStableFunc(groups, func(a, b string) int {
+		return cmp.Or(cmp.Compare(stoppedAt(b), stoppedAt(a)), cmp.Compare(all[b].lag, all[a].lag))
+	})
 	return groups[:min(len(groups), maxDescribed)]
 }
 
@@ -133,9 +155,13 @@ func (b *Broker) hasConsumers(ctx context.Context, group string) (bool, error) {
 	return d.GetMemberCount() > 0 || commits, err
 }
 
-// notices words the notices, by consumer group. unread are the groups whose lag grows without members.
+// notices words the notices. They are sorted by the whole minutes for which their consumer groups have been idle, and
+// then by name. unread are the groups whose lag grows without members.
 func (all leftOvers) notices(now time.Time, unread []string) (found []ConsumerNotice) {
-	for _, group := range slices.Sorted(maps.Keys(all)) {
+	idleMinutes := func(group string) time.Duration { return now.Sub(all[group].used) / time.Minute }
+	for _, group := range slices.SortedFunc(maps.Keys(all), func(a, b string) int {
+		return cmp.Or(cmp.Compare(idleMinutes(a), idleMinutes(b)), cmp.Compare(a, b))
+	}) {
 		b := all[group]
 		if slices.Contains(unread, group) {
 			found = append(found, ConsumerNotice{
@@ -168,7 +194,12 @@ func (c *Cluster) readLeftOvers(ctx context.Context, b *Broker, lags []*config.L
 	}
 	all, readers := leftOvers{}, map[queueKey][]*leftOver{}
 	var h headReads
+	now := time.Now()
 	for _, l := range lags {
+		if a := l.GetActivity(); a != nil && !a.GetNeverUsed() {
+			sum := all.of(l.GetGroup())
+			sum.used, sum.hasMembers = now.Add(-a.GetIdle().AsDuration()), a.GetHasMembers()
+		}
 		queued := l.GetLag() - l.GetRetries().GetMessages()
 		if queued <= 0 || l.GetUnsubscribed() || l.GetMaxOffset() <= l.GetMinOffset() ||
 			rocketmq.IsInternalTopic(l.GetTopic()) {

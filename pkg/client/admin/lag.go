@@ -34,6 +34,13 @@ type LagFilter struct {
 	LiteTopic string
 	// StartTopic leaves out the rows before this topic's rows.
 	StartTopic string
+	// StartGroup also leaves out the rows of StartTopic before this consumer group's rows.
+	StartGroup string
+	// AfterGroup and LastGroup choose the consumer groups after the one name, and up to the other unless it is empty.
+	AfterGroup, LastGroup string
+	// MaxIdleGroups, if it is positive, chooses the consumer groups that are in use, and this many of the others in each
+	// broker group: those that were used last. A master then sets Activity in the rows of queues with an offset.
+	MaxIdleGroups int32
 	// CommittedOnly chooses the queues in which a group has an offset, also if the group or the topic was deleted.
 	CommittedOnly bool
 	// BatchPairs, unless it is 0, ends a broker group's part of a batch after this many pairs of a topic and a consumer
@@ -137,6 +144,7 @@ type lagScan struct {
 	// The chosen broker groups give rows. The others only say who reads a topic: see withFailedOthers.
 	chosen, others []*Broker
 	failed         map[string]error // by broker group
+	first          topicReader      // No earlier reader is chosen.
 	after          topicReader      // the end of the batch before
 	ended          bool
 }
@@ -145,6 +153,9 @@ func newLagScan(brokers []*Broker, f LagFilter) *lagScan {
 	s := &lagScan{filter: f, chosen: brokers, failed: map[string]error{}}
 	if start := cmp.Or(f.Topic, f.StartTopic); start != "" {
 		s.after = readerOf(start, "")
+	}
+	if f.StartGroup != "" {
+		s.first = readerOf(f.StartTopic, f.StartGroup)
 	}
 	return s
 }
@@ -213,8 +224,8 @@ func scanStep[T any](
 func (s *lagScan) wants(r topicReader) bool {
 	topic, group := r.split()
 	f := s.filter
-	return r > s.after && topic == cmp.Or(f.Topic, topic) && group == cmp.Or(f.Group, group) &&
-		strings.HasPrefix(topic, f.TopicPrefix) &&
+	return r > s.after && r >= s.first && topic == cmp.Or(f.Topic, topic) && group == cmp.Or(f.Group, group) &&
+		strings.HasPrefix(topic, f.TopicPrefix) && group > f.AfterGroup && group <= cmp.Or(f.LastGroup, group) &&
 		s.caller.May(authz.See, rights.Group(group)) && s.caller.SeesIn(group, topic)
 }
 
@@ -304,11 +315,12 @@ func (s *lagScan) report(ctx context.Context, b *Broker, limit int) (lagReport, 
 	req := &config.LagRequest{
 		Group: f.Group, TopicPrefix: cmp.Or(f.Topic, f.TopicPrefix), LiteTopic: f.LiteTopic,
 		IncludeUncommitted: !f.CommittedOnly, Fresh: f.forGuard,
+		AfterGroup: f.AfterGroup, LastGroup: f.LastGroup, MaxIdleGroups: f.MaxIdleGroups,
 	}
-	if limit < lagBatch {
+	if limit <= lagBatch {
 		req.PageSize = int32(limit + spareRows)
 	}
-	req.StartTopic, _ = s.after.split()
+	req.StartTopic, req.StartGroup = max(s.after, s.first).split()
 	var previous topicReader
 	err = tables.Offsets().ListLag(ctx, req, func(row *config.Lag) error {
 		switch r := readerOf(row.GetTopic(), row.GetGroup()); {

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 const (
@@ -95,25 +97,67 @@ func (s *lagScan) possibleRetryReaders(
 	ctx context.Context, tables *config.Client, readers []topicReader, last topicReader,
 ) (map[topicReader]string, error) {
 	found, read := map[topicReader]string{}, map[string]bool{}
-	if max(string(s.after), s.filter.TopicPrefix) > rocketmq.RetryPrefix+"\xff" {
+	if max(string(s.after), string(s.first), s.filter.TopicPrefix) > rocketmq.RetryPrefix+"\xff" {
 		return found, nil
 	}
 	for _, r := range readers {
 		topic, _ := r.split()
 		read[topic] = true
 	}
-	return found, tables.Topics().List(ctx, rocketmq.RetryPrefix+s.filter.Group, func(t *config.Topic) error {
-		name := strings.TrimPrefix(t.GetName(), rocketmq.RetryPrefix)
-		for i := 1; i < len(name)-1 && !read[t.GetName()]; i++ {
+	topics, err := s.retryTopics(ctx, tables, last)
+	for _, topic := range topics {
+		name := strings.TrimPrefix(topic, rocketmq.RetryPrefix)
+		for i := 1; i < len(name)-1 && !read[topic]; i++ {
 			if name[i] != '_' {
 				continue
 			}
-			if r := readerOf(t.GetName(), name[:i]); s.wants(r) && r <= cmp.Or(last, r) {
+			if r := readerOf(topic, name[:i]); s.wants(r) && r <= cmp.Or(last, r) {
 				found[r] = name[i+1:]
 			}
 		}
+	}
+	return found, err
+}
+
+// retryTopics returns the retry topics that can have a reader in this batch, which ends with the reader last unless
+// that is empty. It lists only their part of the table, as each consumer group that has ever run may have one.
+func (s *lagScan) retryTopics(ctx context.Context, tables *config.Client, last topicReader) ([]string, error) {
+	prefix := rocketmq.RetryPrefix + s.filter.Group
+	start, _ := max(s.after, s.first).split()
+	// The readers of the topic "a" follow those of "a1", as a digit sorts before "@".
+	earlier := make([]string, len(start)+1)
+	var calls errgroup.Group
+	for end := len(prefix); end <= len(start) && strings.HasPrefix(start, prefix); end++ {
+		if topic := start[:end]; strings.Contains(topic, "_") && (end == len(start) || start[end] < '@') {
+			calls.Go(func() error {
+				t, err := tables.Topics().Get(tracing.Untraced(ctx), topic)
+				if earlier[end] = t.GetName(); errdefs.ClassOf(err) == errdefs.NotFound {
+					return nil
+				}
+				return err
+			})
+		}
+	}
+	var topics []string
+	err := listTopicsUpTo(ctx, tables, prefix, max(start, rocketmq.RetryPrefix+s.filter.AfterGroup), string(last),
+		func(t *config.Topic) { topics = append(topics, t.GetName()) })
+	err = cmp.Or(err, calls.Wait())
+	return append(topics, earlier...), err
+}
+
+// listTopicsUpTo calls f with the topics that have a prefix, after one name and up to another unless that is empty.
+func listTopicsUpTo(ctx context.Context, c *config.Client, prefix, after, last string, f func(*config.Topic)) error {
+	err := c.Topics().ListAfter(ctx, prefix, after, func(t *config.Topic) error {
+		if last != "" && t.GetName() > last {
+			return errEnoughRows
+		}
+		f(t)
 		return nil
 	})
+	if errors.Is(err, errEnoughRows) {
+		return nil
+	}
+	return err
 }
 
 // readsTopic reports whether a consumer group has started a topic in a broker group, as far as the credentials show.
@@ -129,10 +173,9 @@ func readsTopic(ctx context.Context, b *Broker, group, topic string) (bool, erro
 func settingsOfTopics(ctx context.Context, tables *config.Client, topics []string) (map[string]*config.Topic, error) {
 	settings := map[string]*config.Topic{}
 	if len(topics) > fewTopics {
-		return settings, tables.Topics().List(ctx, "", func(t *config.Topic) error {
-			settings[t.GetName()] = t
-			return nil
-		})
+		first := slices.Min(topics)
+		return settings, listTopicsUpTo(ctx, tables, "", first[:len(first)-1], slices.Max(topics),
+			func(t *config.Topic) { settings[t.GetName()] = t })
 	}
 	for _, topic := range topics {
 		t, err := tables.Topics().Get(ctx, topic)

@@ -104,3 +104,10 @@ func pages[E any](page func(token string) ([]E, string, error), f func(E) error)
 		token = next
 	}
 }
+
+// GroupActivity returns a page of the groups that the master knows, and says when each was last used.
+func (c *Client) GroupActivity(
+	ctx context.Context, req *configsyncv1.ListGroupActivityRequest,
+) (*configsyncv1.ListGroupActivityResponse, error) {
+	return newRoutes(c, configsyncv1.NewCoordinatorServiceClient).again.ListGroupActivity(ctx, req)
+}

@@ -169,7 +169,7 @@ func table() map[string]string {
 		"services/configsync/internal/remoting/serve":          "rocketmq/remoting rocketmq/remoting/frame tables/table tables/table/entry tables/table/jsonfile backoff",
 		"services/configsync/internal/remoting/register":       "rocketmq rocketmq/remoting rocketmq/remoting/frame tables/table tables/table/entry rocketmq/fastjson watermark backoff ieeecrc",
 		"services/configsync/internal/rpc":                     "grpcx/authz rights own nearest rocketmq rocketmq/fastjson grpcx gen watermark identity services/internal/epochs backoff",
-		"services/configsync/internal/rpc/offset":              "replication/replica grpcx/authz rights tables/registry storageclient tables/table tables/table/entry rpc gen rocketmq backoff",
+		"services/configsync/internal/rpc/offset":              "replication/replica grpcx/authz rights tables/registry storageclient tables/table tables/table/entry rpc gen rocketmq backoff groups/groupmeta",
 		"services/ledger":                             "own grpcx service",
 		"services/ledger/app":                         "own pkg gen services/internal/process/certwatch",
 		"services/ledger/internal/check":              "consensus/raft entrylog/entry entrylog/meta entrylog/recovery mappedfile vfs",

@@ -99,6 +99,9 @@ func (g *guarded) table() *rightstest.Table {
 				Settlements: []*configsyncv1.Settlement{{Handle: handle, Outcome: configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED}},
 			}},
 			"CoordinatorService.PrepareCopy": {Needs: sub, Request: &configsyncv1.PrepareCopyRequest{Handle: handle}},
+			"CoordinatorService.ListGroupActivity": {
+				Needs: seeGroup, Request: &configsyncv1.ListGroupActivityRequest{}, Lists: "shop",
+			},
 			"CoordinatorService.ListDeadLetterQueues": {
 				Needs: seeGroup, Request: &configsyncv1.ListDeadLetterQueuesRequest{Group: "shop"},
 			},

@@ -104,7 +104,9 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts leader", Run: a.accounts.Run},
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
 		{Name: "upgrade gate", Run: a.upgradeGate.Run},
-		{Name: "offsets", Run: a.offsets.WatchRetentionLosses},
+		{Name: "offsets", Run: func(ctx context.Context) error {
+			return a.offsets.WatchRetentionLosses(ctx, a.env.Logger)
+		}},
 		{Name: "deleted topics", Run: (&deletion.Cleaner{Deleter: a.deleter, Coordinator: a.groups, Log: a.env.Logger}).Run},
 	}, a.remoting...), nil
 }

@@ -3,6 +3,8 @@ package adminapi
 import (
 	"context"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -48,9 +50,34 @@ func (s consumerGroupService) ListConsumerGroups(
 ) (*adminv1.ListConsumerGroupsResponse, error) {
 	type response = adminv1.ListConsumerGroupsResponse
 	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		if req.GetIdleFor() != nil {
+			return listIdleGroups(ctx, c, req)
+		}
 		entries, next, missing, err := listEntries(ctx, c.GroupTable(), req, req.GetPrefix(), clusterGroup)
 		return &response{Groups: entries, NextPageToken: next, Missing: missing}, err
 	})
+}
+
+func listIdleGroups(
+	ctx context.Context, c *admin.Cluster, req *adminv1.ListConsumerGroupsRequest,
+) (*adminv1.ListConsumerGroupsResponse, error) {
+	p, err := pageOf(req)
+	if err != nil {
+		return nil, err
+	}
+	f := admin.IdleFilter{For: req.GetIdleFor().AsDuration(), Prefix: req.GetPrefix()}
+	out := &adminv1.ListConsumerGroupsResponse{}
+	for after, more := validText(p.after), true; more && len(out.GetGroups()) <= p.size; more = after != "" {
+		var found []admin.IdleGroup
+		if found, after, err = c.IdleGroups(ctx, f, after); err != nil {
+			return nil, err
+		}
+		for _, g := range found {
+			out.Groups = append(out.Groups, &adminv1.ClusterConsumerGroup{Name: g.Name, Idle: durationpb.New(g.Idle)})
+		}
+	}
+	out.Groups, out.NextPageToken = take(p, out.GetGroups(), (*adminv1.ClusterConsumerGroup).GetName)
+	return out, nil
 }
 
 // UpdateConsumerGroup implements ConsumerGroupService.
@@ -79,5 +106,18 @@ func (s consumerGroupService) DeleteConsumerGroup(
 			return &response{Warnings: warning(warnNoGroup, "name", "%s", absence(c, "consumer group", req.GetName()))}, nil
 		}
 		return &response{Brokers: brokers}, err
+	})
+}
+
+// DeleteIdleConsumerGroups implements ConsumerGroupService.
+func (s consumerGroupService) DeleteIdleConsumerGroups(
+	ctx context.Context, req *adminv1.DeleteIdleConsumerGroupsRequest,
+) (*adminv1.DeleteIdleConsumerGroupsResponse, error) {
+	type response = adminv1.DeleteIdleConsumerGroupsResponse
+	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		deleted, more, err := c.DeleteIdleGroups(ctx,
+			admin.IdleFilter{For: req.GetIdleFor().AsDuration(), Prefix: req.GetPrefix()},
+			admin.ChangeOptions{DryRun: req.GetValidateOnly(), RemoveOffsets: req.GetRemoveOffsets()})
+		return &response{Deleted: deleted, More: more}, err
 	})
 }

@@ -100,6 +100,7 @@ func (s offsetService) ListConsumerNotices(
 		if out.Missing, err = missingOf(err); err != nil {
 			return nil, err
 		}
+		slices.SortStableFunc(found, func(a, b admin.ConsumerNotice) int { return cmp.Compare(a.Group, b.Group) })
 		all := converted(found, func(n admin.ConsumerNotice) *notice {
 			finding := admin.Finding{Code: n.Code, Text: n.Text, Remedy: n.Remedy, Notice: true}
 			return &notice{Group: n.Group, Label: n.Mark, Finding: groupFindingOf(finding)}

@@ -48,8 +48,9 @@ func scanPage[E any](
 	ctx context.Context, c *admin.Cluster, f admin.LagFilter, p page, view adminv1.LagView,
 	entry func(lagPlace, lagRows) E,
 ) (entries []E, err error) {
-	f.StartTopic, _, _ = strings.Cut(p.after, "@")
-	f.BatchPairs = p.size + defaultPageSize // The scan also passes the earlier consumer groups of its first topic.
+	reader, _, _ := strings.Cut(validText(p.after), " ")
+	f.StartTopic, f.StartGroup, _ = strings.Cut(reader, "@")
+	f.BatchPairs = p.size + defaultPageSize // The scan may also pass the last entries of the page before.
 	if view == adminv1.LagView_LAG_VIEW_QUEUE {
 		f.FirstRows = f.BatchPairs // Each row is an entry.
 	}
@@ -83,7 +84,7 @@ func (s offsetService) ListLag(ctx context.Context, req *adminv1.ListLagRequest)
 		case adminv1.LagView_name[int32(view)] == "":
 			return nil, errdefs.Invalid("view", "%d is no LagView", view)
 		case view == adminv1.LagView_LAG_VIEW_GROUP:
-			out.Lags, err = groupTotals(ctx, c, f)
+			out.Lags, err = groupTotals(ctx, c, f, p)
 		default:
 			out.Lags, err = scanPage(ctx, c, f, p, view, func(place lagPlace, rows lagRows) *adminv1.Lag {
 				return lagOfPlace(view, place, rows)
@@ -100,19 +101,39 @@ func (s offsetService) ListLag(ctx context.Context, req *adminv1.ListLagRequest)
 	})
 }
 
-// groupTotals has to read all rows, because the nodes list them by topic.
-func groupTotals(ctx context.Context, c *admin.Cluster, f admin.LagFilter) (totals []*adminv1.Lag, _ error) {
+// groupTotals returns more entries than the page takes, or all that are left. The nodes list their rows by topic, so it
+// asks for ranges of consumer groups, which the table of their settings suggests.
+func groupTotals(ctx context.Context, c *admin.Cluster, f admin.LagFilter, p page) (totals []*adminv1.Lag, err error) {
 	sums := map[string]admin.LagSum{}
-	err := c.ScanLag(ctx, f, func(rows lagRows) bool {
-		for _, row := range rows {
-			sums[row.Value.GetGroup()] = sums[row.Value.GetGroup()].Plus(row.Value)
+	f.LastGroup, _, _ = strings.Cut(strings.TrimPrefix(validText(p.after), "@"), " ")
+	for size, more := p.size+1, true; more && len(sums) <= p.size; size *= 2 {
+		f.AfterGroup, f.LastGroup = f.LastGroup, ""
+		if f.Group == "" && err == nil {
+			f.LastGroup = endOfGroupRange(ctx, c, f.AfterGroup, size)
 		}
-		return true
-	})
+		more = f.LastGroup != ""
+		err = cmp.Or(c.ScanLag(ctx, f, func(rows lagRows) bool {
+			for _, row := range rows {
+				sums[row.Value.GetGroup()] = sums[row.Value.GetGroup()].Plus(row.Value)
+			}
+			return true
+		}), err)
+	}
 	for _, group := range slices.Sorted(maps.Keys(sums)) {
 		totals = append(totals, lagOf(lagPlace{group: group}, sums[group]))
 	}
 	return totals, err
+}
+
+// endOfGroupRange returns the last of the next consumer groups after a name, or "" if the range should have no end.
+func endOfGroupRange(ctx context.Context, c *admin.Cluster, after string, size int) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // A silent broker group must leave the scan its time.
+	defer cancel()
+	rows, more, _ := c.GroupTable().Page(ctx, "", after, size) // The scan reports a failure.
+	if !more || len(rows) == 0 {
+		return ""
+	}
+	return rows[len(rows)-1].Value.GetName()
 }
 
 func lagOfPlace(view adminv1.LagView, place lagPlace, rows lagRows) *adminv1.Lag {

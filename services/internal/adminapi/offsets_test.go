@@ -27,6 +27,10 @@ func offsetsOfFakes(t *testing.T) (_ adminv1.OffsetServiceClient, a, b *configte
 }
 
 func offsetsOfGroups(t *testing.T, via *network.Network, groups ...*configtest.Group) adminv1.OffsetServiceClient {
+	return adminv1.NewOffsetServiceClient(apiOfGroups(t, via, groups...))
+}
+
+func apiOfGroups(t *testing.T, via *network.Network, groups ...*configtest.Group) Conn {
 	layout := admin.Layout{Clustered: true}
 	for i, g := range groups {
 		layout.Brokers = append(layout.Brokers, admin.Nodes{Name: string(rune('a' + i)), ConfigSyncs: g.Addrs()})
@@ -41,7 +45,7 @@ func offsetsOfGroups(t *testing.T, via *network.Network, groups ...*configtest.G
 		t.Fatal(err)
 	}
 	t.Cleanup(stop)
-	return adminv1.NewOffsetServiceClient(conn)
+	return conn
 }
 
 // countingSockets count the bytes that their connections receive.

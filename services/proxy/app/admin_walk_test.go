@@ -33,7 +33,7 @@ var plausibleRequests = map[string]string{
 	"UpdateTopic": `topic{name:"$" read_queues:9} update_mask{paths:"read_queues"}`, "DeleteTopic": `name:"$"`,
 	"CreateConsumerGroup": `group{name:"$-new"}`, "GetConsumerGroup": `name:"$"`, "ListConsumerGroups": `prefix:"p"`,
 	"UpdateConsumerGroup": `group{name:"$" retry_max_times:3} update_mask{paths:"retry_max_times"}`,
-	"DeleteConsumerGroup": `name:"$"`,
+	"DeleteConsumerGroup": `name:"$"`, "DeleteIdleConsumerGroups": `idle_for{seconds:120}`,
 
 	"ListLag": `group:"$"`, "DescribeConsumerGroup": `group:"$"`, "ListMembers": `group:"$"`,
 	"ListConsumerOffsets": `topic:"$"`, "CommitOffset": `broker:"east" group:"$" topic:"$" offset:1`,

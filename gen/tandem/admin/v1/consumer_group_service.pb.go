@@ -12,6 +12,7 @@ import (
 	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	fieldmaskpb "google.golang.org/protobuf/types/known/fieldmaskpb"
 	reflect "reflect"
 	sync "sync"
@@ -31,7 +32,9 @@ type ClusterConsumerGroup struct {
 	// The name of the consumer group.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The settings, by the name of the broker group. A broker group that lacks the consumer group is left out.
-	Brokers       map[string]*v1.SubscriptionGroup `protobuf:"bytes,2,rep,name=brokers,proto3" json:"brokers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Brokers map[string]*v1.SubscriptionGroup `protobuf:"bytes,2,rep,name=brokers,proto3" json:"brokers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// For how long the consumer group has not been used in any broker group. Only a list with `idle_for` sets it.
+	Idle          *durationpb.Duration `protobuf:"bytes,3,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,6 +79,13 @@ func (x *ClusterConsumerGroup) GetName() string {
 func (x *ClusterConsumerGroup) GetBrokers() map[string]*v1.SubscriptionGroup {
 	if x != nil {
 		return x.Brokers
+	}
+	return nil
+}
+
+func (x *ClusterConsumerGroup) GetIdle() *durationpb.Duration {
+	if x != nil {
+		return x.Idle
 	}
 	return nil
 }
@@ -314,7 +324,12 @@ type ListConsumerGroupsRequest struct {
 	// The most consumer groups in the response. The default is 500, and the maximum is 10,000.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The `next_page_token` of the previous response. It is empty for the first page.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Limits the list to the consumer groups that have had no member, request for messages, commit, reset or change in
+	// any broker group for this long, which is at least 2 minutes. The list then has `idle` in place of the settings, and
+	// includes the consumer groups that have only offsets. It fails unless the masters of all broker groups answer.
+	// A proxy of version 0.8.0 or older ignores this field, so check that `idle` is set.
+	IdleFor       *durationpb.Duration `protobuf:"bytes,5,opt,name=idle_for,json=idleFor,proto3" json:"idle_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -375,6 +390,13 @@ func (x *ListConsumerGroupsRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListConsumerGroupsRequest) GetIdleFor() *durationpb.Duration {
+	if x != nil {
+		return x.IdleFor
+	}
+	return nil
 }
 
 type ListConsumerGroupsResponse struct {
@@ -756,14 +778,150 @@ func (x *DeleteConsumerGroupResponse) GetWarnings() []*Warning {
 	return nil
 }
 
+type DeleteIdleConsumerGroupsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Required. For how long a consumer group must have been idle in all broker groups, at least 2 minutes.
+	IdleFor *durationpb.Duration `protobuf:"bytes,1,opt,name=idle_for,json=idleFor,proto3" json:"idle_for,omitempty"`
+	// Limits the deletion to the names that begin with this text.
+	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Also removes the offsets and gives up the retries, also of idle consumer groups that were deleted before.
+	RemoveOffsets bool `protobuf:"varint,3,opt,name=remove_offsets,json=removeOffsets,proto3" json:"remove_offsets,omitempty"`
+	// Limits the change to one broker group. If it is empty, the call covers all broker groups.
+	Broker string `protobuf:"bytes,4,opt,name=broker,proto3" json:"broker,omitempty"`
+	// Counts the consumer groups, but changes nothing.
+	ValidateOnly  bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteIdleConsumerGroupsRequest) Reset() {
+	*x = DeleteIdleConsumerGroupsRequest{}
+	mi := &file_tandem_admin_v1_consumer_group_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteIdleConsumerGroupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteIdleConsumerGroupsRequest) ProtoMessage() {}
+
+func (x *DeleteIdleConsumerGroupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_consumer_group_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteIdleConsumerGroupsRequest.ProtoReflect.Descriptor instead.
+func (*DeleteIdleConsumerGroupsRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_consumer_group_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *DeleteIdleConsumerGroupsRequest) GetIdleFor() *durationpb.Duration {
+	if x != nil {
+		return x.IdleFor
+	}
+	return nil
+}
+
+func (x *DeleteIdleConsumerGroupsRequest) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *DeleteIdleConsumerGroupsRequest) GetRemoveOffsets() bool {
+	if x != nil {
+		return x.RemoveOffsets
+	}
+	return false
+}
+
+func (x *DeleteIdleConsumerGroupsRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *DeleteIdleConsumerGroupsRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+type DeleteIdleConsumerGroupsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many consumer groups were deleted, or would be.
+	Deleted int64 `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// The time of the call has not sufficed, so repeat it.
+	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteIdleConsumerGroupsResponse) Reset() {
+	*x = DeleteIdleConsumerGroupsResponse{}
+	mi := &file_tandem_admin_v1_consumer_group_service_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteIdleConsumerGroupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteIdleConsumerGroupsResponse) ProtoMessage() {}
+
+func (x *DeleteIdleConsumerGroupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_consumer_group_service_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteIdleConsumerGroupsResponse.ProtoReflect.Descriptor instead.
+func (*DeleteIdleConsumerGroupsResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_consumer_group_service_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *DeleteIdleConsumerGroupsResponse) GetDeleted() int64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
+func (x *DeleteIdleConsumerGroupsResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
 var File_tandem_admin_v1_consumer_group_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_consumer_group_service_proto_rawDesc = "" +
 	"\n" +
-	",tandem/admin/v1/consumer_group_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a&tandem/admin/v1/settings_warning.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a5tandem/configsync/v1/subscription_group_service.proto\"\xdd\x01\n" +
+	",tandem/admin/v1/consumer_group_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a&tandem/admin/v1/settings_warning.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a5tandem/configsync/v1/subscription_group_service.proto\"\x8c\x02\n" +
 	"\x14ClusterConsumerGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12L\n" +
-	"\abrokers\x18\x02 \x03(\v22.tandem.admin.v1.ClusterConsumerGroup.BrokersEntryR\abrokers\x1ac\n" +
+	"\abrokers\x18\x02 \x03(\v22.tandem.admin.v1.ClusterConsumerGroup.BrokersEntryR\abrokers\x12-\n" +
+	"\x04idle\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x1ac\n" +
 	"\fBrokersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12=\n" +
 	"\x05value\x18\x02 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05value:\x028\x01\"\xaa\x01\n" +
@@ -779,13 +937,14 @@ const file_tandem_admin_v1_consumer_group_service_proto_rawDesc = "" +
 	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\"\x8b\x01\n" +
 	"\x18GetConsumerGroupResponse\x12;\n" +
 	"\x05group\x18\x01 \x01(\v2%.tandem.admin.v1.ClusterConsumerGroupR\x05group\x122\n" +
-	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x9f\x01\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xdb\x01\n" +
 	"\x19ListConsumerGroupsRequest\x12\x1c\n" +
 	"\x06prefix\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06prefix\x12\x1c\n" +
 	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12!\n" +
 	"\tpage_size\x18\x03 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xb7\x01\n" +
+	"page_token\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\x12:\n" +
+	"\bidle_for\x18\x05 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x01R\aidleFor\"\xb7\x01\n" +
 	"\x1aListConsumerGroupsResponse\x12=\n" +
 	"\x06groups\x18\x01 \x03(\v2%.tandem.admin.v1.ClusterConsumerGroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
@@ -812,13 +971,23 @@ const file_tandem_admin_v1_consumer_group_service_proto_rawDesc = "" +
 	"\x0eremove_offsets\x18\x06 \x01(\bB\x04\xe2A\x01\x01R\rremoveOffsets\"m\n" +
 	"\x1bDeleteConsumerGroupResponse\x12\x18\n" +
 	"\abrokers\x18\x01 \x03(\tR\abrokers\x124\n" +
-	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings2\xd5\x05\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\xf1\x01\n" +
+	"\x1fDeleteIdleConsumerGroupsRequest\x12:\n" +
+	"\bidle_for\x18\x01 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x02R\aidleFor\x12\x1c\n" +
+	"\x06prefix\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06prefix\x12+\n" +
+	"\x0eremove_offsets\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\rremoveOffsets\x12\x1c\n" +
+	"\x06broker\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
+	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"P\n" +
+	" DeleteIdleConsumerGroupsResponse\x12\x18\n" +
+	"\adeleted\x18\x01 \x01(\x03R\adeleted\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more2\x9b\a\n" +
 	"\x14ConsumerGroupService\x12\x8f\x01\n" +
 	"\x13CreateConsumerGroup\x12+.tandem.admin.v1.CreateConsumerGroupRequest\x1a,.tandem.admin.v1.CreateConsumerGroupResponse\"\x1d\x92\xf5\x18\x19Create Group:{group.name}\x12}\n" +
 	"\x10GetConsumerGroup\x12(.tandem.admin.v1.GetConsumerGroupRequest\x1a).tandem.admin.v1.GetConsumerGroupResponse\"\x14\x92\xf5\x18\x10See Group:{name}\x12\x8d\x01\n" +
 	"\x12ListConsumerGroups\x12*.tandem.admin.v1.ListConsumerGroupsRequest\x1a+.tandem.admin.v1.ListConsumerGroupsResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each group\x12\x8f\x01\n" +
 	"\x13UpdateConsumerGroup\x12+.tandem.admin.v1.UpdateConsumerGroupRequest\x1a,.tandem.admin.v1.UpdateConsumerGroupResponse\"\x1d\x92\xf5\x18\x19Update Group:{group.name}\x12\x89\x01\n" +
-	"\x13DeleteConsumerGroup\x12+.tandem.admin.v1.DeleteConsumerGroupRequest\x1a,.tandem.admin.v1.DeleteConsumerGroupResponse\"\x17\x92\xf5\x18\x13Delete Group:{name}B9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
+	"\x13DeleteConsumerGroup\x12+.tandem.admin.v1.DeleteConsumerGroupRequest\x1a,.tandem.admin.v1.DeleteConsumerGroupResponse\"\x17\x92\xf5\x18\x13Delete Group:{name}\x12\xc3\x01\n" +
+	"\x18DeleteIdleConsumerGroups\x120.tandem.admin.v1.DeleteIdleConsumerGroupsRequest\x1a1.tandem.admin.v1.DeleteIdleConsumerGroupsResponse\"B\x92\xf5\x18>handler: Delete on the prefix followed by *, and on each groupB9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_tandem_admin_v1_consumer_group_service_proto_rawDescOnce sync.Once
@@ -832,57 +1001,65 @@ func file_tandem_admin_v1_consumer_group_service_proto_rawDescGZIP() []byte {
 	return file_tandem_admin_v1_consumer_group_service_proto_rawDescData
 }
 
-var file_tandem_admin_v1_consumer_group_service_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_tandem_admin_v1_consumer_group_service_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_tandem_admin_v1_consumer_group_service_proto_goTypes = []any{
-	(*ClusterConsumerGroup)(nil),        // 0: tandem.admin.v1.ClusterConsumerGroup
-	(*CreateConsumerGroupRequest)(nil),  // 1: tandem.admin.v1.CreateConsumerGroupRequest
-	(*CreateConsumerGroupResponse)(nil), // 2: tandem.admin.v1.CreateConsumerGroupResponse
-	(*GetConsumerGroupRequest)(nil),     // 3: tandem.admin.v1.GetConsumerGroupRequest
-	(*GetConsumerGroupResponse)(nil),    // 4: tandem.admin.v1.GetConsumerGroupResponse
-	(*ListConsumerGroupsRequest)(nil),   // 5: tandem.admin.v1.ListConsumerGroupsRequest
-	(*ListConsumerGroupsResponse)(nil),  // 6: tandem.admin.v1.ListConsumerGroupsResponse
-	(*UpdateConsumerGroupRequest)(nil),  // 7: tandem.admin.v1.UpdateConsumerGroupRequest
-	(*UpdateConsumerGroupResponse)(nil), // 8: tandem.admin.v1.UpdateConsumerGroupResponse
-	(*DeleteConsumerGroupRequest)(nil),  // 9: tandem.admin.v1.DeleteConsumerGroupRequest
-	(*DeleteConsumerGroupResponse)(nil), // 10: tandem.admin.v1.DeleteConsumerGroupResponse
-	nil,                                 // 11: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry
-	(*v1.SubscriptionGroup)(nil),        // 12: tandem.configsync.v1.SubscriptionGroup
-	(*SettingsWarning)(nil),             // 13: tandem.admin.v1.SettingsWarning
-	(*Failure)(nil),                     // 14: tandem.admin.v1.Failure
-	(*fieldmaskpb.FieldMask)(nil),       // 15: google.protobuf.FieldMask
-	(*Warning)(nil),                     // 16: tandem.admin.v1.Warning
+	(*ClusterConsumerGroup)(nil),             // 0: tandem.admin.v1.ClusterConsumerGroup
+	(*CreateConsumerGroupRequest)(nil),       // 1: tandem.admin.v1.CreateConsumerGroupRequest
+	(*CreateConsumerGroupResponse)(nil),      // 2: tandem.admin.v1.CreateConsumerGroupResponse
+	(*GetConsumerGroupRequest)(nil),          // 3: tandem.admin.v1.GetConsumerGroupRequest
+	(*GetConsumerGroupResponse)(nil),         // 4: tandem.admin.v1.GetConsumerGroupResponse
+	(*ListConsumerGroupsRequest)(nil),        // 5: tandem.admin.v1.ListConsumerGroupsRequest
+	(*ListConsumerGroupsResponse)(nil),       // 6: tandem.admin.v1.ListConsumerGroupsResponse
+	(*UpdateConsumerGroupRequest)(nil),       // 7: tandem.admin.v1.UpdateConsumerGroupRequest
+	(*UpdateConsumerGroupResponse)(nil),      // 8: tandem.admin.v1.UpdateConsumerGroupResponse
+	(*DeleteConsumerGroupRequest)(nil),       // 9: tandem.admin.v1.DeleteConsumerGroupRequest
+	(*DeleteConsumerGroupResponse)(nil),      // 10: tandem.admin.v1.DeleteConsumerGroupResponse
+	(*DeleteIdleConsumerGroupsRequest)(nil),  // 11: tandem.admin.v1.DeleteIdleConsumerGroupsRequest
+	(*DeleteIdleConsumerGroupsResponse)(nil), // 12: tandem.admin.v1.DeleteIdleConsumerGroupsResponse
+	nil,                                      // 13: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry
+	(*durationpb.Duration)(nil),              // 14: google.protobuf.Duration
+	(*v1.SubscriptionGroup)(nil),             // 15: tandem.configsync.v1.SubscriptionGroup
+	(*SettingsWarning)(nil),                  // 16: tandem.admin.v1.SettingsWarning
+	(*Failure)(nil),                          // 17: tandem.admin.v1.Failure
+	(*fieldmaskpb.FieldMask)(nil),            // 18: google.protobuf.FieldMask
+	(*Warning)(nil),                          // 19: tandem.admin.v1.Warning
 }
 var file_tandem_admin_v1_consumer_group_service_proto_depIdxs = []int32{
-	11, // 0: tandem.admin.v1.ClusterConsumerGroup.brokers:type_name -> tandem.admin.v1.ClusterConsumerGroup.BrokersEntry
-	12, // 1: tandem.admin.v1.CreateConsumerGroupRequest.group:type_name -> tandem.configsync.v1.SubscriptionGroup
-	0,  // 2: tandem.admin.v1.CreateConsumerGroupResponse.group:type_name -> tandem.admin.v1.ClusterConsumerGroup
-	13, // 3: tandem.admin.v1.CreateConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.SettingsWarning
-	0,  // 4: tandem.admin.v1.GetConsumerGroupResponse.group:type_name -> tandem.admin.v1.ClusterConsumerGroup
-	14, // 5: tandem.admin.v1.GetConsumerGroupResponse.missing:type_name -> tandem.admin.v1.Failure
-	0,  // 6: tandem.admin.v1.ListConsumerGroupsResponse.groups:type_name -> tandem.admin.v1.ClusterConsumerGroup
-	14, // 7: tandem.admin.v1.ListConsumerGroupsResponse.missing:type_name -> tandem.admin.v1.Failure
-	12, // 8: tandem.admin.v1.UpdateConsumerGroupRequest.group:type_name -> tandem.configsync.v1.SubscriptionGroup
-	15, // 9: tandem.admin.v1.UpdateConsumerGroupRequest.update_mask:type_name -> google.protobuf.FieldMask
-	0,  // 10: tandem.admin.v1.UpdateConsumerGroupResponse.group:type_name -> tandem.admin.v1.ClusterConsumerGroup
-	0,  // 11: tandem.admin.v1.UpdateConsumerGroupResponse.previous:type_name -> tandem.admin.v1.ClusterConsumerGroup
-	13, // 12: tandem.admin.v1.UpdateConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.SettingsWarning
-	16, // 13: tandem.admin.v1.DeleteConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.Warning
-	12, // 14: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry.value:type_name -> tandem.configsync.v1.SubscriptionGroup
-	1,  // 15: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:input_type -> tandem.admin.v1.CreateConsumerGroupRequest
-	3,  // 16: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:input_type -> tandem.admin.v1.GetConsumerGroupRequest
-	5,  // 17: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:input_type -> tandem.admin.v1.ListConsumerGroupsRequest
-	7,  // 18: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:input_type -> tandem.admin.v1.UpdateConsumerGroupRequest
-	9,  // 19: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:input_type -> tandem.admin.v1.DeleteConsumerGroupRequest
-	2,  // 20: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:output_type -> tandem.admin.v1.CreateConsumerGroupResponse
-	4,  // 21: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:output_type -> tandem.admin.v1.GetConsumerGroupResponse
-	6,  // 22: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:output_type -> tandem.admin.v1.ListConsumerGroupsResponse
-	8,  // 23: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:output_type -> tandem.admin.v1.UpdateConsumerGroupResponse
-	10, // 24: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:output_type -> tandem.admin.v1.DeleteConsumerGroupResponse
-	20, // [20:25] is the sub-list for method output_type
-	15, // [15:20] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	13, // 0: tandem.admin.v1.ClusterConsumerGroup.brokers:type_name -> tandem.admin.v1.ClusterConsumerGroup.BrokersEntry
+	14, // 1: tandem.admin.v1.ClusterConsumerGroup.idle:type_name -> google.protobuf.Duration
+	15, // 2: tandem.admin.v1.CreateConsumerGroupRequest.group:type_name -> tandem.configsync.v1.SubscriptionGroup
+	0,  // 3: tandem.admin.v1.CreateConsumerGroupResponse.group:type_name -> tandem.admin.v1.ClusterConsumerGroup
+	16, // 4: tandem.admin.v1.CreateConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.SettingsWarning
+	0,  // 5: tandem.admin.v1.GetConsumerGroupResponse.group:type_name -> tandem.admin.v1.ClusterConsumerGroup
+	17, // 6: tandem.admin.v1.GetConsumerGroupResponse.missing:type_name -> tandem.admin.v1.Failure
+	14, // 7: tandem.admin.v1.ListConsumerGroupsRequest.idle_for:type_name -> google.protobuf.Duration
+	0,  // 8: tandem.admin.v1.ListConsumerGroupsResponse.groups:type_name -> tandem.admin.v1.ClusterConsumerGroup
+	17, // 9: tandem.admin.v1.ListConsumerGroupsResponse.missing:type_name -> tandem.admin.v1.Failure
+	15, // 10: tandem.admin.v1.UpdateConsumerGroupRequest.group:type_name -> tandem.configsync.v1.SubscriptionGroup
+	18, // 11: tandem.admin.v1.UpdateConsumerGroupRequest.update_mask:type_name -> google.protobuf.FieldMask
+	0,  // 12: tandem.admin.v1.UpdateConsumerGroupResponse.group:type_name -> tandem.admin.v1.ClusterConsumerGroup
+	0,  // 13: tandem.admin.v1.UpdateConsumerGroupResponse.previous:type_name -> tandem.admin.v1.ClusterConsumerGroup
+	16, // 14: tandem.admin.v1.UpdateConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.SettingsWarning
+	19, // 15: tandem.admin.v1.DeleteConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.Warning
+	14, // 16: tandem.admin.v1.DeleteIdleConsumerGroupsRequest.idle_for:type_name -> google.protobuf.Duration
+	15, // 17: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry.value:type_name -> tandem.configsync.v1.SubscriptionGroup
+	1,  // 18: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:input_type -> tandem.admin.v1.CreateConsumerGroupRequest
+	3,  // 19: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:input_type -> tandem.admin.v1.GetConsumerGroupRequest
+	5,  // 20: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:input_type -> tandem.admin.v1.ListConsumerGroupsRequest
+	7,  // 21: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:input_type -> tandem.admin.v1.UpdateConsumerGroupRequest
+	9,  // 22: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:input_type -> tandem.admin.v1.DeleteConsumerGroupRequest
+	11, // 23: tandem.admin.v1.ConsumerGroupService.DeleteIdleConsumerGroups:input_type -> tandem.admin.v1.DeleteIdleConsumerGroupsRequest
+	2,  // 24: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:output_type -> tandem.admin.v1.CreateConsumerGroupResponse
+	4,  // 25: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:output_type -> tandem.admin.v1.GetConsumerGroupResponse
+	6,  // 26: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:output_type -> tandem.admin.v1.ListConsumerGroupsResponse
+	8,  // 27: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:output_type -> tandem.admin.v1.UpdateConsumerGroupResponse
+	10, // 28: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:output_type -> tandem.admin.v1.DeleteConsumerGroupResponse
+	12, // 29: tandem.admin.v1.ConsumerGroupService.DeleteIdleConsumerGroups:output_type -> tandem.admin.v1.DeleteIdleConsumerGroupsResponse
+	24, // [24:30] is the sub-list for method output_type
+	18, // [18:24] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_consumer_group_service_proto_init() }
@@ -899,7 +1076,7 @@ func file_tandem_admin_v1_consumer_group_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_admin_v1_consumer_group_service_proto_rawDesc), len(file_tandem_admin_v1_consumer_group_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,11 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ConsumerGroupService_CreateConsumerGroup_FullMethodName = "/tandem.admin.v1.ConsumerGroupService/CreateConsumerGroup"
-	ConsumerGroupService_GetConsumerGroup_FullMethodName    = "/tandem.admin.v1.ConsumerGroupService/GetConsumerGroup"
-	ConsumerGroupService_ListConsumerGroups_FullMethodName  = "/tandem.admin.v1.ConsumerGroupService/ListConsumerGroups"
-	ConsumerGroupService_UpdateConsumerGroup_FullMethodName = "/tandem.admin.v1.ConsumerGroupService/UpdateConsumerGroup"
-	ConsumerGroupService_DeleteConsumerGroup_FullMethodName = "/tandem.admin.v1.ConsumerGroupService/DeleteConsumerGroup"
+	ConsumerGroupService_CreateConsumerGroup_FullMethodName      = "/tandem.admin.v1.ConsumerGroupService/CreateConsumerGroup"
+	ConsumerGroupService_GetConsumerGroup_FullMethodName         = "/tandem.admin.v1.ConsumerGroupService/GetConsumerGroup"
+	ConsumerGroupService_ListConsumerGroups_FullMethodName       = "/tandem.admin.v1.ConsumerGroupService/ListConsumerGroups"
+	ConsumerGroupService_UpdateConsumerGroup_FullMethodName      = "/tandem.admin.v1.ConsumerGroupService/UpdateConsumerGroup"
+	ConsumerGroupService_DeleteConsumerGroup_FullMethodName      = "/tandem.admin.v1.ConsumerGroupService/DeleteConsumerGroup"
+	ConsumerGroupService_DeleteIdleConsumerGroups_FullMethodName = "/tandem.admin.v1.ConsumerGroupService/DeleteIdleConsumerGroups"
 )
 
 // ConsumerGroupServiceClient is the client API for ConsumerGroupService service.
@@ -50,6 +51,11 @@ type ConsumerGroupServiceClient interface {
 	// The call fails with ENTRY_NOT_FOUND if no broker group has anything to delete, and with PRECONDITION_FAILED if
 	// `if_etag` does not match.
 	DeleteConsumerGroup(ctx context.Context, in *DeleteConsumerGroupRequest, opts ...grpc.CallOption) (*DeleteConsumerGroupResponse, error)
+	// DeleteIdleConsumerGroups deletes the consumer groups that ListConsumerGroups lists with the same `idle_for`, as far
+	// as the caller may delete them. Each is deleted as by DeleteConsumerGroup, a moment after the last check that it is
+	// idle. The call fails unless the masters of all broker groups answer. It ends in time for its deadline, and then
+	// sets `more`.
+	DeleteIdleConsumerGroups(ctx context.Context, in *DeleteIdleConsumerGroupsRequest, opts ...grpc.CallOption) (*DeleteIdleConsumerGroupsResponse, error)
 }
 
 type consumerGroupServiceClient struct {
@@ -110,6 +116,16 @@ func (c *consumerGroupServiceClient) DeleteConsumerGroup(ctx context.Context, in
 	return out, nil
 }
 
+func (c *consumerGroupServiceClient) DeleteIdleConsumerGroups(ctx context.Context, in *DeleteIdleConsumerGroupsRequest, opts ...grpc.CallOption) (*DeleteIdleConsumerGroupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteIdleConsumerGroupsResponse)
+	err := c.cc.Invoke(ctx, ConsumerGroupService_DeleteIdleConsumerGroups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ConsumerGroupServiceServer is the server API for ConsumerGroupService service.
 // All implementations must embed UnimplementedConsumerGroupServiceServer
 // for forward compatibility.
@@ -134,6 +150,11 @@ type ConsumerGroupServiceServer interface {
 	// The call fails with ENTRY_NOT_FOUND if no broker group has anything to delete, and with PRECONDITION_FAILED if
 	// `if_etag` does not match.
 	DeleteConsumerGroup(context.Context, *DeleteConsumerGroupRequest) (*DeleteConsumerGroupResponse, error)
+	// DeleteIdleConsumerGroups deletes the consumer groups that ListConsumerGroups lists with the same `idle_for`, as far
+	// as the caller may delete them. Each is deleted as by DeleteConsumerGroup, a moment after the last check that it is
+	// idle. The call fails unless the masters of all broker groups answer. It ends in time for its deadline, and then
+	// sets `more`.
+	DeleteIdleConsumerGroups(context.Context, *DeleteIdleConsumerGroupsRequest) (*DeleteIdleConsumerGroupsResponse, error)
 	mustEmbedUnimplementedConsumerGroupServiceServer()
 }
 
@@ -158,6 +179,9 @@ func (UnimplementedConsumerGroupServiceServer) UpdateConsumerGroup(context.Conte
 }
 func (UnimplementedConsumerGroupServiceServer) DeleteConsumerGroup(context.Context, *DeleteConsumerGroupRequest) (*DeleteConsumerGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteConsumerGroup not implemented")
+}
+func (UnimplementedConsumerGroupServiceServer) DeleteIdleConsumerGroups(context.Context, *DeleteIdleConsumerGroupsRequest) (*DeleteIdleConsumerGroupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteIdleConsumerGroups not implemented")
 }
 func (UnimplementedConsumerGroupServiceServer) mustEmbedUnimplementedConsumerGroupServiceServer() {}
 func (UnimplementedConsumerGroupServiceServer) testEmbeddedByValue()                              {}
@@ -270,6 +294,24 @@ func _ConsumerGroupService_DeleteConsumerGroup_Handler(srv interface{}, ctx cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ConsumerGroupService_DeleteIdleConsumerGroups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteIdleConsumerGroupsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ConsumerGroupServiceServer).DeleteIdleConsumerGroups(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ConsumerGroupService_DeleteIdleConsumerGroups_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ConsumerGroupServiceServer).DeleteIdleConsumerGroups(ctx, req.(*DeleteIdleConsumerGroupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ConsumerGroupService_ServiceDesc is the grpc.ServiceDesc for ConsumerGroupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -296,6 +338,10 @@ var ConsumerGroupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteConsumerGroup",
 			Handler:    _ConsumerGroupService_DeleteConsumerGroup_Handler,
+		},
+		{
+			MethodName: "DeleteIdleConsumerGroups",
+			Handler:    _ConsumerGroupService_DeleteIdleConsumerGroups_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

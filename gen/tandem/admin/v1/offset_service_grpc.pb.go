@@ -47,7 +47,8 @@ type OffsetServiceClient interface {
 	// with NO_SUCH_GROUP if no broker group has settings, members, offsets or dead letters of it.
 	DescribeConsumerGroup(ctx context.Context, in *DescribeConsumerGroupRequest, opts ...grpc.CallOption) (*DescribeConsumerGroupResponse, error)
 	// ListConsumerNotices finds the consumer groups that need a look: the groups without members whose lag has grown in the
-	// last ten minutes, and the groups with dead letters of the last hour. It reads the lag of all consumer groups.
+	// last ten minutes, and the groups with dead letters of the last hour. It reads the lag of the consumer groups in use,
+	// and of the 1,000 others that were used last.
 	ListConsumerNotices(ctx context.Context, in *ListConsumerNoticesRequest, opts ...grpc.CallOption) (*ListConsumerNoticesResponse, error)
 	// ListMembers lists the running consumers of a consumer group. The list of an unknown consumer group is empty.
 	ListMembers(ctx context.Context, in *ListMembersRequest, opts ...grpc.CallOption) (*ListMembersResponse, error)
@@ -183,7 +184,8 @@ type OffsetServiceServer interface {
 	// with NO_SUCH_GROUP if no broker group has settings, members, offsets or dead letters of it.
 	DescribeConsumerGroup(context.Context, *DescribeConsumerGroupRequest) (*DescribeConsumerGroupResponse, error)
 	// ListConsumerNotices finds the consumer groups that need a look: the groups without members whose lag has grown in the
-	// last ten minutes, and the groups with dead letters of the last hour. It reads the lag of all consumer groups.
+	// last ten minutes, and the groups with dead letters of the last hour. It reads the lag of the consumer groups in use,
+	// and of the 1,000 others that were used last.
 	ListConsumerNotices(context.Context, *ListConsumerNoticesRequest) (*ListConsumerNoticesResponse, error)
 	// ListMembers lists the running consumers of a consumer group. The list of an unknown consumer group is empty.
 	ListMembers(context.Context, *ListMembersRequest) (*ListMembersResponse, error)

@@ -30,6 +30,7 @@ const (
 	CoordinatorService_AlignStart_FullMethodName           = "/tandem.configsync.v1.CoordinatorService/AlignStart"
 	CoordinatorService_Leave_FullMethodName                = "/tandem.configsync.v1.CoordinatorService/Leave"
 	CoordinatorService_DescribeGroup_FullMethodName        = "/tandem.configsync.v1.CoordinatorService/DescribeGroup"
+	CoordinatorService_ListGroupActivity_FullMethodName    = "/tandem.configsync.v1.CoordinatorService/ListGroupActivity"
 	CoordinatorService_GetProgress_FullMethodName          = "/tandem.configsync.v1.CoordinatorService/GetProgress"
 	CoordinatorService_ListDeadLetterQueues_FullMethodName = "/tandem.configsync.v1.CoordinatorService/ListDeadLetterQueues"
 	CoordinatorService_ResendDeadLetters_FullMethodName    = "/tandem.configsync.v1.CoordinatorService/ResendDeadLetters"
@@ -80,6 +81,9 @@ type CoordinatorServiceClient interface {
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
 	// DescribeGroup lists a group's members and its messages in flight, in the topics that the caller may see.
 	DescribeGroup(ctx context.Context, in *DescribeGroupRequest, opts ...grpc.CallOption) (*DescribeGroupResponse, error)
+	// ListGroupActivity says when the groups were last used that have settings, offsets or members. A page with idle
+	// groups is unavailable in the first 6 s of a coordinator, in which their members may still show up.
+	ListGroupActivity(ctx context.Context, in *ListGroupActivityRequest, opts ...grpc.CallOption) (*ListGroupActivityResponse, error)
 	// GetProgress says how far each group that reads a queue has got with one of its messages.
 	GetProgress(ctx context.Context, in *GetProgressRequest, opts ...grpc.CallOption) (*GetProgressResponse, error)
 	// ListDeadLetterQueues says where dead letters are, and which of them were resent.
@@ -241,6 +245,16 @@ func (c *coordinatorServiceClient) DescribeGroup(ctx context.Context, in *Descri
 	return out, nil
 }
 
+func (c *coordinatorServiceClient) ListGroupActivity(ctx context.Context, in *ListGroupActivityRequest, opts ...grpc.CallOption) (*ListGroupActivityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListGroupActivityResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_ListGroupActivity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *coordinatorServiceClient) GetProgress(ctx context.Context, in *GetProgressRequest, opts ...grpc.CallOption) (*GetProgressResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetProgressResponse)
@@ -373,6 +387,9 @@ type CoordinatorServiceServer interface {
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)
 	// DescribeGroup lists a group's members and its messages in flight, in the topics that the caller may see.
 	DescribeGroup(context.Context, *DescribeGroupRequest) (*DescribeGroupResponse, error)
+	// ListGroupActivity says when the groups were last used that have settings, offsets or members. A page with idle
+	// groups is unavailable in the first 6 s of a coordinator, in which their members may still show up.
+	ListGroupActivity(context.Context, *ListGroupActivityRequest) (*ListGroupActivityResponse, error)
 	// GetProgress says how far each group that reads a queue has got with one of its messages.
 	GetProgress(context.Context, *GetProgressRequest) (*GetProgressResponse, error)
 	// ListDeadLetterQueues says where dead letters are, and which of them were resent.
@@ -438,6 +455,9 @@ func (UnimplementedCoordinatorServiceServer) Leave(context.Context, *LeaveReques
 }
 func (UnimplementedCoordinatorServiceServer) DescribeGroup(context.Context, *DescribeGroupRequest) (*DescribeGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeGroup not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) ListGroupActivity(context.Context, *ListGroupActivityRequest) (*ListGroupActivityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListGroupActivity not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) GetProgress(context.Context, *GetProgressRequest) (*GetProgressResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetProgress not implemented")
@@ -668,6 +688,24 @@ func _CoordinatorService_DescribeGroup_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CoordinatorService_ListGroupActivity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListGroupActivityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).ListGroupActivity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_ListGroupActivity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).ListGroupActivity(ctx, req.(*ListGroupActivityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _CoordinatorService_GetProgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetProgressRequest)
 	if err := dec(in); err != nil {
@@ -836,6 +874,10 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DescribeGroup",
 			Handler:    _CoordinatorService_DescribeGroup_Handler,
+		},
+		{
+			MethodName: "ListGroupActivity",
+			Handler:    _CoordinatorService_ListGroupActivity_Handler,
 		},
 		{
 			MethodName: "GetProgress",

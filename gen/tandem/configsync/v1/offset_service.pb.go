@@ -1143,7 +1143,16 @@ type ListLagRequest struct {
 	Fresh bool `protobuf:"varint,7,opt,name=fresh,proto3" json:"fresh,omitempty"`
 	// Leaves out the rows before this topic's rows. Rows are in the order of the text `topic@group`. An older node ignores
 	// this field.
-	StartTopic    string `protobuf:"bytes,8,opt,name=start_topic,json=startTopic,proto3" json:"start_topic,omitempty"`
+	StartTopic string `protobuf:"bytes,8,opt,name=start_topic,json=startTopic,proto3" json:"start_topic,omitempty"`
+	// With start_topic, also leaves out that topic's rows before this group's rows. An older node ignores this field.
+	StartGroup string `protobuf:"bytes,9,opt,name=start_group,json=startGroup,proto3" json:"start_group,omitempty"`
+	// If it is positive, the list has the groups that are in use, and only this many of the others: those that were used
+	// last. The rows then have `activity`. Only the master knows this, so a slave ignores the field, as an older node does.
+	MaxIdleGroups int32 `protobuf:"varint,10,opt,name=max_idle_groups,json=maxIdleGroups,proto3" json:"max_idle_groups,omitempty"`
+	// Only the groups whose names sort after after_group, and not after last_group unless that is empty. An older node
+	// ignores these fields.
+	AfterGroup    string `protobuf:"bytes,11,opt,name=after_group,json=afterGroup,proto3" json:"after_group,omitempty"`
+	LastGroup     string `protobuf:"bytes,12,opt,name=last_group,json=lastGroup,proto3" json:"last_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1234,6 +1243,34 @@ func (x *ListLagRequest) GetStartTopic() string {
 	return ""
 }
 
+func (x *ListLagRequest) GetStartGroup() string {
+	if x != nil {
+		return x.StartGroup
+	}
+	return ""
+}
+
+func (x *ListLagRequest) GetMaxIdleGroups() int32 {
+	if x != nil {
+		return x.MaxIdleGroups
+	}
+	return 0
+}
+
+func (x *ListLagRequest) GetAfterGroup() string {
+	if x != nil {
+		return x.AfterGroup
+	}
+	return ""
+}
+
+func (x *ListLagRequest) GetLastGroup() string {
+	if x != nil {
+		return x.LastGroup
+	}
+	return ""
+}
+
 type Lag struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Group   string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1258,7 +1295,9 @@ type Lag struct {
 	Lite *LiteLag `protobuf:"bytes,11,opt,name=lite,proto3" json:"lite,omitempty"`
 	// The group has running members, and none of them subscribes to the topic. `lag` is what a member would find that
 	// subscribed again; it does not count as the group's lag.
-	Unsubscribed  bool `protobuf:"varint,12,opt,name=unsubscribed,proto3" json:"unsubscribed,omitempty"`
+	Unsubscribed bool `protobuf:"varint,12,opt,name=unsubscribed,proto3" json:"unsubscribed,omitempty"`
+	// Set if the request has max_idle_groups.
+	Activity      *GroupActivity `protobuf:"bytes,13,opt,name=activity,proto3" json:"activity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1375,6 +1414,13 @@ func (x *Lag) GetUnsubscribed() bool {
 		return x.Unsubscribed
 	}
 	return false
+}
+
+func (x *Lag) GetActivity() *GroupActivity {
+	if x != nil {
+		return x.Activity
+	}
+	return nil
 }
 
 // LiteLag is where a lite group stands in the lite topics of a parent.
@@ -2092,7 +2138,7 @@ var File_tandem_configsync_v1_offset_service_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\n" +
-	")tandem/configsync/v1/offset_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/progress.proto\"\xa5\x01\n" +
+	")tandem/configsync/v1/offset_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/activity.proto\x1a#tandem/configsync/v1/progress.proto\"\xa5\x01\n" +
 	"\x0eConsumerOffset\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -2165,7 +2211,7 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"new_offset\x18\x03 \x01(\x03R\tnewOffset\",\n" +
 	"\x14RemoveOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x17\n" +
-	"\x15RemoveOffsetsResponse\"\x8c\x02\n" +
+	"\x15RemoveOffsetsResponse\"\x95\x03\n" +
 	"\x0eListLagRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12!\n" +
 	"\ftopic_prefix\x18\x02 \x01(\tR\vtopicPrefix\x12\x1b\n" +
@@ -2177,7 +2223,15 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"lite_topic\x18\x06 \x01(\tR\tliteTopic\x12\x14\n" +
 	"\x05fresh\x18\a \x01(\bR\x05fresh\x12\x1f\n" +
 	"\vstart_topic\x18\b \x01(\tR\n" +
-	"startTopic\"\xfd\x02\n" +
+	"startTopic\x12\x1f\n" +
+	"\vstart_group\x18\t \x01(\tR\n" +
+	"startGroup\x12&\n" +
+	"\x0fmax_idle_groups\x18\n" +
+	" \x01(\x05R\rmaxIdleGroups\x12\x1f\n" +
+	"\vafter_group\x18\v \x01(\tR\n" +
+	"afterGroup\x12\x1d\n" +
+	"\n" +
+	"last_group\x18\f \x01(\tR\tlastGroup\"\xbe\x03\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -2193,7 +2247,8 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\aretries\x18\n" +
 	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\x121\n" +
 	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\x12\"\n" +
-	"\funsubscribed\x18\f \x01(\bR\funsubscribed\"\x87\x03\n" +
+	"\funsubscribed\x18\f \x01(\bR\funsubscribed\x12?\n" +
+	"\bactivity\x18\r \x01(\v2#.tandem.configsync.v1.GroupActivityR\bactivity\"\x87\x03\n" +
 	"\aLiteLag\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x03R\x06topics\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\x03R\x06behind\x12E\n" +
@@ -2307,8 +2362,9 @@ var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*ResetDelayRequest)(nil),     // 29: tandem.configsync.v1.ResetDelayRequest
 	(*ResetDelayResponse)(nil),    // 30: tandem.configsync.v1.ResetDelayResponse
 	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
-	(*MessageProgress)(nil),       // 32: tandem.configsync.v1.MessageProgress
-	(*durationpb.Duration)(nil),   // 33: google.protobuf.Duration
+	(*GroupActivity)(nil),         // 32: tandem.configsync.v1.GroupActivity
+	(*MessageProgress)(nil),       // 33: tandem.configsync.v1.MessageProgress
+	(*durationpb.Duration)(nil),   // 34: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.CommitRequest.offset:type_name -> tandem.configsync.v1.ConsumerOffset
@@ -2324,45 +2380,46 @@ var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	15, // 10: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
 	22, // 11: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
 	20, // 12: tandem.configsync.v1.Lag.lite:type_name -> tandem.configsync.v1.LiteLag
-	21, // 13: tandem.configsync.v1.LiteLag.most_delayed:type_name -> tandem.configsync.v1.LiteTopicLag
-	21, // 14: tandem.configsync.v1.LiteLag.largest:type_name -> tandem.configsync.v1.LiteTopicLag
-	31, // 15: tandem.configsync.v1.LiteLag.newest_stored:type_name -> google.protobuf.Timestamp
-	31, // 16: tandem.configsync.v1.LiteTopicLag.oldest_stored:type_name -> google.protobuf.Timestamp
-	32, // 17: tandem.configsync.v1.LiteTopicLag.oldest:type_name -> tandem.configsync.v1.MessageProgress
-	33, // 18: tandem.configsync.v1.LiteTopicLag.stalled:type_name -> google.protobuf.Duration
-	31, // 19: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
-	31, // 20: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
-	31, // 21: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
-	19, // 22: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
-	24, // 23: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	24, // 24: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	1,  // 25: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
-	3,  // 26: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
-	5,  // 27: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
-	8,  // 28: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
-	10, // 29: tandem.configsync.v1.OffsetService.QueryBatch:input_type -> tandem.configsync.v1.QueryBatchRequest
-	13, // 30: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
-	16, // 31: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
-	18, // 32: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
-	25, // 33: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
-	27, // 34: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
-	29, // 35: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
-	2,  // 36: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
-	4,  // 37: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
-	6,  // 38: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
-	9,  // 39: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
-	11, // 40: tandem.configsync.v1.OffsetService.QueryBatch:output_type -> tandem.configsync.v1.QueryBatchResponse
-	14, // 41: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
-	17, // 42: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
-	23, // 43: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
-	26, // 44: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
-	28, // 45: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
-	30, // 46: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
-	36, // [36:47] is the sub-list for method output_type
-	25, // [25:36] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	32, // 13: tandem.configsync.v1.Lag.activity:type_name -> tandem.configsync.v1.GroupActivity
+	21, // 14: tandem.configsync.v1.LiteLag.most_delayed:type_name -> tandem.configsync.v1.LiteTopicLag
+	21, // 15: tandem.configsync.v1.LiteLag.largest:type_name -> tandem.configsync.v1.LiteTopicLag
+	31, // 16: tandem.configsync.v1.LiteLag.newest_stored:type_name -> google.protobuf.Timestamp
+	31, // 17: tandem.configsync.v1.LiteTopicLag.oldest_stored:type_name -> google.protobuf.Timestamp
+	33, // 18: tandem.configsync.v1.LiteTopicLag.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	34, // 19: tandem.configsync.v1.LiteTopicLag.stalled:type_name -> google.protobuf.Duration
+	31, // 20: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
+	31, // 21: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
+	31, // 22: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
+	19, // 23: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
+	24, // 24: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	24, // 25: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	1,  // 26: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
+	3,  // 27: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
+	5,  // 28: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
+	8,  // 29: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
+	10, // 30: tandem.configsync.v1.OffsetService.QueryBatch:input_type -> tandem.configsync.v1.QueryBatchRequest
+	13, // 31: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
+	16, // 32: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
+	18, // 33: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
+	25, // 34: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
+	27, // 35: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
+	29, // 36: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
+	2,  // 37: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
+	4,  // 38: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
+	6,  // 39: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
+	9,  // 40: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
+	11, // 41: tandem.configsync.v1.OffsetService.QueryBatch:output_type -> tandem.configsync.v1.QueryBatchResponse
+	14, // 42: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
+	17, // 43: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
+	23, // 44: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
+	26, // 45: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
+	28, // 46: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
+	30, // 47: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
+	37, // [37:48] is the sub-list for method output_type
+	26, // [26:37] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_offset_service_proto_init() }
@@ -2370,6 +2427,7 @@ func file_tandem_configsync_v1_offset_service_proto_init() {
 	if File_tandem_configsync_v1_offset_service_proto != nil {
 		return
 	}
+	file_tandem_configsync_v1_activity_proto_init()
 	file_tandem_configsync_v1_progress_proto_init()
 	file_tandem_configsync_v1_offset_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tandem_configsync_v1_offset_service_proto_msgTypes[8].OneofWrappers = []any{}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -49,6 +50,7 @@ type Group struct {
 	offsets map[Key]*configsyncv1.QueryOffset
 	delays  map[int32]*configsyncv1.DelayOffset
 	ends    map[Key]int64 // without a group
+	idle    map[string]time.Duration
 	before  func(n *Node, method string) error
 	after   func(n *Node, method string) error
 	status  func(*Node, *configsyncv1.StatusResponse)
@@ -61,6 +63,7 @@ type Node struct {
 	configsyncv1.UnimplementedSubscriptionGroupServiceServer
 	configsyncv1.UnimplementedOffsetServiceServer
 	configsyncv1.UnimplementedConfigAdminServiceServer
+	configsyncv1.UnimplementedCoordinatorServiceServer
 
 	tb     testing.TB
 	group  *Group
@@ -76,6 +79,7 @@ func Start(tb testing.TB, n int, addrs ...string) *Group {
 	g := &Group{
 		epoch: 1, topics: map[string]*configsyncv1.Topic{}, groups: map[string]*configsyncv1.SubscriptionGroup{},
 		offsets: map[Key]*configsyncv1.QueryOffset{}, delays: map[int32]*configsyncv1.DelayOffset{}, ends: map[Key]int64{},
+		idle: map[string]time.Duration{},
 	}
 	for i := range n {
 		node := &Node{tb: tb, group: g, number: i, server: fake.New("")}
@@ -173,7 +177,8 @@ func (n *Node) Restart() {
 	}
 	n.server.Serve(ln, []grpc.UnaryServerInterceptor{n.unary}, n,
 		&configsyncv1.TopicService_ServiceDesc, &configsyncv1.SubscriptionGroupService_ServiceDesc,
-		&configsyncv1.OffsetService_ServiceDesc, &configsyncv1.ConfigAdminService_ServiceDesc)
+		&configsyncv1.OffsetService_ServiceDesc, &configsyncv1.ConfigAdminService_ServiceDesc,
+		&configsyncv1.CoordinatorService_ServiceDesc)
 }
 
 // Stop breaks all connections and closes the port.

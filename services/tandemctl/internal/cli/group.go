@@ -38,11 +38,12 @@ func (a *app) groupCommand() *cobra.Command {
 	remove.Flags().BoolVar(&deletion.RemoveOffsets, "remove-offsets", false,
 		"also remove its offsets and retries, so that it begins as a new consumer group")
 	cmd.AddCommand(
-		k.list("  tandemctl group list --prefix bill"), k.get(), a.describeCommand(), a.membersCommand(),
+		a.listsIdleGroups(k.list("  tandemctl group list --prefix bill\n  tandemctl group list --idle-for 30d")),
+		k.get(), a.describeCommand(), a.membersCommand(),
 		k.create("  tandemctl group create billing --consume-enable=false\n"+
 			"  tandemctl group create sessions --lite-parent chat --lite-exclusive --orderly"),
 		k.update("  tandemctl group update billing --consume-enable=false"),
-		remove,
+		a.deletesIdleGroups(remove, &deletion),
 	)
 	return cmd
 }

@@ -65,7 +65,8 @@ func pageOf[T any](u *url.URL, rows []T) ([]T, listing) {
 	return rows[from:to], l
 }
 
-// list filters and sorts subjects that are in the order of their names, and returns one page of them.
+// list filters and sorts subjects that are in the order of their names, and returns one page of them. Unless the query
+// asks for another order, the consumer groups in use come first.
 func list(u *url.URL, all []*subject) ([]*subject, listing) {
 	filter := strings.ToLower(strings.TrimSpace(u.Query().Get("q")))
 	rows := slices.DeleteFunc(slices.Clone(all), func(s *subject) bool {
@@ -75,6 +76,8 @@ func list(u *url.URL, all []*subject) ([]*subject, listing) {
 		slices.SortFunc(rows, func(a, b *subject) int {
 			return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(a.Name, b.Name))
 		})
+	} else {
+		slices.SortStableFunc(rows, func(a, b *subject) int { return cmp.Compare(b.use, a.use) })
 	}
 	return pageOf(u, rows)
 }

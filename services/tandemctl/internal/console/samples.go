@@ -22,6 +22,8 @@ const (
 	keptSamples = 180
 	// maxPlotted bounds the topics, and the groups, that have plots: about 3 KiB each. Idle ones need none.
 	maxPlotted = 20_000
+	// maxIdleGroups bounds the idle consumer groups whose lag is read in each broker group.
+	maxIdleGroups = 2000
 	// deniedPause is the time before a denied question is repeated: each denial is a line of the audit log.
 	deniedPause = time.Minute
 )
@@ -39,7 +41,31 @@ type subject struct {
 	Resent   int64
 	Archived int64 // dead letters that only the archive has
 
+	use         usage // of a group
 	rates, lags series
+}
+
+// usage orders consumer groups: the higher one is listed first.
+type usage int
+
+const (
+	notRead usage = iota // It has no offsets, or is among those that have been idle longest.
+	idle
+	usedInLastDay
+	usedInLastMinutes
+	withMembers
+)
+
+func usageOf(l *config.Lag) usage {
+	switch a := l.GetActivity(); {
+	case a.GetHasMembers():
+		return withMembers
+	case a == nil || a.GetNeverUsed() || a.GetIdle().AsDuration() > 24*time.Hour:
+		return idle
+	case a.GetIdle().AsDuration() > 10*time.Minute:
+		return usedInLastDay
+	}
+	return usedInLastMinutes
 }
 
 // reading is the last answer of each broker group to one question.
@@ -104,6 +130,8 @@ type tables struct {
 	topics, groups []*subject  // by name
 	in, out        subject     // the sums of the applications' topics, and of all groups
 	failures       []notice
+	// groupsWithoutMembers counts the consumer groups without members whose lag was read.
+	groupsWithoutMembers int
 
 	topicRows reading[*config.Topic]
 	groupRows reading[*config.Group]
@@ -124,8 +152,13 @@ func (t *tables) sample(ctx context.Context, c *admin.Cluster) *tables {
 	all.Go(func() { n.groupRows = t.groupRows.ask(ctx, brokers, c.Groups) })
 	all.Go(func() { n.queueRows = t.queueRows.ask(ctx, brokers, c.Queues) })
 	all.Go(func() { n.deadRows = t.deadRows.ask(ctx, brokers, c.CountDeadLetters) })
-	n.lagRows = t.lagRows.ask(ctx, brokers, func(ctx context.Context, group string) ([]admin.In[*config.Lag], error) {
-		return c.Lag(ctx, group, "")
+	n.lagRows = t.lagRows.ask(ctx, brokers, func(ctx context.Context, _ string) ([]admin.In[*config.Lag], error) {
+		var rows []admin.In[*config.Lag]
+		err := c.ScanLag(ctx, admin.LagFilter{MaxIdleGroups: maxIdleGroups}, func(batch []admin.In[*config.Lag]) bool {
+			rows = append(rows, batch...)
+			return true
+		})
+		return rows, err
 	})
 	all.Wait()
 	err := errors.Join(n.topicRows.err, n.groupRows.err, n.queueRows.err, n.lagRows.err)
@@ -197,6 +230,9 @@ func (t *tables) sum(last *tables, now time.Time) {
 		}
 	}
 	for _, s := range t.groups {
+		if s.use != notRead && s.use != withMembers {
+			t.groupsWithoutMembers++
+		}
 		t.out.Rate, t.out.Lag, t.out.Dead = t.out.Rate+s.Rate, t.out.Lag+s.Lag, t.out.Dead+s.Dead
 	}
 	if last.sampled {
@@ -243,7 +279,7 @@ func (t *tables) sumLags(last *tables, topics, groups subjects) {
 		seconds := t.lagRows.seconds(last.lagRows, broker)
 		for _, l := range rows {
 			s := groups.in(broker, l.GetGroup())
-			s.Queues++
+			s.Queues, s.use = s.Queues+1, max(s.use, usageOf(l))
 			if l.GetLag() < 0 || l.GetUnsubscribed() {
 				continue
 			}

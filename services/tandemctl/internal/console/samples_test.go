@@ -10,6 +10,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -142,4 +145,25 @@ func FuzzInput(f *testing.F) {
 			t.Errorf("the excerpt %+v", e)
 		}
 	})
+}
+
+func TestGroupsInUseAreListedFirst(t *testing.T) {
+	var rows []admin.In[*config.Lag]
+	for name, activity := range map[string]*configsyncv1.GroupActivity{
+		"abandoned": {Idle: durationpb.New(48 * time.Hour)}, "committing": {Idle: durationpb.New(time.Second)},
+		"a-nightly": {Idle: durationpb.New(time.Hour)}, "imported": {NeverUsed: true}, "running": {HasMembers: true},
+	} {
+		rows = append(rows, admin.In[*config.Lag]{Broker: "a", Value: &config.Lag{Group: name, Activity: activity}})
+	}
+	s := &tables{}
+	s.lagRows = s.lagRows.next(rows, nil, []string{"a"}, time.Now())
+	s.sum(&tables{}, time.Now())
+	shown, _ := list(request("/groups").URL, s.groups)
+	var names []string
+	for _, g := range shown {
+		names = append(names, g.Name)
+	}
+	if got, want := strings.Join(names, " "), "running committing a-nightly abandoned imported"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
 }

@@ -42,6 +42,12 @@ func (t *tables) list(r *http.Request, template, title string, all []*subject, r
 	body := subjectList{Sampled: t.sampled, Notices: t.failures, System: r.FormValue("system") != ""}
 	body.Marked, body.OnlyMarked = len(m.Of), r.FormValue("marked") != ""
 	body.NoDead = t.deadRows.forbidden()
+	if t.groupsWithoutMembers >= maxIdleGroups {
+		body.Notices = append(slices.Clone(body.Notices), notice{
+			Reason: "The lag leaves out the consumer groups that have been idle longest.", Tone: toneWarn,
+			Remedy: "`tandemctl group list --idle-for 30d` lists them, and `tandemctl offset lag` shows their lag",
+		})
+	}
 	var shown []*subject
 	shown, body.listing = list(r.URL, all)
 	for _, s := range shown {
@@ -93,7 +99,7 @@ type topicBody struct {
 
 	Notices  []notice
 	Charts   []plot
-	Groups   []*subject // with their lag in this topic, the largest first
+	Groups   []*subject // with their lag in this topic: those in use first, and then the largest
 	Others   int64      // groups that are not listed
 	Rows     []admin.In[*client.Queue]
 	Pages    listing
@@ -141,14 +147,15 @@ func topicPage(r *http.Request, v *view) (page, error) {
 		}
 		for _, l := range t.lagRows.rows[broker] {
 			if l.GetTopic() == s.Name {
-				groups.in(broker, l.GetGroup()).Lag += admin.LagSum{}.Plus(l).Lag
+				g := groups.in(broker, l.GetGroup())
+				g.Lag, g.use = g.Lag+admin.LagSum{}.Plus(l).Lag, max(g.use, usageOf(l))
 				lags = append(lags, admin.In[*config.Lag]{Broker: broker, Value: l})
 			}
 		}
 	}
 	body.Rows, body.Pages = pageOf(r.URL, body.Rows)
 	body.Groups = slices.SortedFunc(maps.Values(groups), func(a, b *subject) int {
-		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.use, a.use), cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Name, b.Name))
 	})
 	body.Groups, body.Others = first(body.Groups)
 	lite := admin.SumLiteLag(lags, t.lagRows.asked)

@@ -134,6 +134,15 @@ func (ps *Registry) GroupNames() []string {
 	return slices.Sorted(maps.Keys(ps.groups))
 }
 
+// VisitGroups calls visit for each group that has consumers, readers or locks, while it holds the registry's lock.
+func (ps *Registry) VisitGroups(visit func(name string, hasConsumers bool)) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, g := range ps.groups {
+		visit(name, len(g.memberView.GetClientIds()) > 0)
+	}
+}
+
 // MayBeSubscribed reports whether a group has consumers, and whether one of them may subscribe to a topic.
 func (ps *Registry) MayBeSubscribed(name, topic string) (some, may bool) {
 	ps.mu.Lock()

@@ -418,7 +418,7 @@ func TestTheLossOfACommittingGroupIsSavedAtOnce(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
 		r.retain(5)
-		r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 2}, r.ends(math.MaxInt64)["T"][0])
+		r.beforeCommit("G", 2)
 		pass(0)
 		r.restart(r.c.snapshotFile.Latest().Data, 10)
 		_, removed := r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 7}, r.ends(math.MaxInt64)["T"][0])
@@ -432,7 +432,7 @@ func TestALoweredOffsetKeepsItsLosses(t *testing.T) {
 		r.put("T", 0, 10)
 		r.reset(2)
 		r.retain(5)
-		r.account("G")
+		r.beforeCommit("G", 2)
 		_, err := r.tables.ResetOffsets(r.t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: 7}})
 		r.must(err)
 		_, removed := r.account("G")

@@ -83,6 +83,7 @@ func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copi
 			at := entry.QueueOffset{
 				Queue: l.finalCommit.QueueID, Offset: span.From, ResetEpoch: l.finalCommit.ResetEpoch,
 			}
+			ld.recordUse(l.finalCommit.Group, false) // Otherwise the count would not be saved.
 			ld.coordinator.LagAndLoss(l.finalCommit.Group, l.finalCommit.Topic, at,
 				storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}

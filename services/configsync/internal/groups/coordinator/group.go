@@ -104,6 +104,9 @@ func (g *group) sweep(now int64, out *sweepResult) {
 	if g.lite != nil {
 		g.lite.sweep(now)
 	}
+	if len(g.members) > 0 {
+		g.session.recordUse(g.name, true)
+	}
 	g.subs = lite.ShrinkMap(g.subs, &g.peakSubCount)
 	now = g.sweepSubscriptions(now, out)
 	if out.takesSnapshot {
@@ -158,7 +161,11 @@ func (g *group) addToSnapshot(now int64, out *sweepResult) {
 // ObserveSelfCommit records that a consumer commits offsets of a group by itself.
 func (c *Coordinator) ObserveSelfCommit(name string) {
 	s := c.session.Load()
-	if s == nil || s.classic.IsClassicGroup(name) { // while classic consumers are served, sharing members get nothing
+	if s == nil {
+		return
+	}
+	s.recordUse(name, false)
+	if s.classic.IsClassicGroup(name) { // while classic consumers are served, sharing members get nothing
 		return
 	}
 	now := s.now()

@@ -3,8 +3,10 @@ package coordinator
 import (
 	"context"
 	"strings"
+	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -13,6 +15,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
+
+// maxStartWait bounds the wait of a commit for a coordinator that is starting.
+const maxStartWait = 2 * time.Second
 
 // groupQueue names a group's place in a queue of a stored topic.
 type groupQueue struct {
@@ -101,8 +106,8 @@ func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 }
 
 // LagAndLoss returns how many messages a group has left in a queue with these bounds, and how many retention has
-// removed before the group finished them. It counts such messages when it first sees them. A node that does not lead
-// goes by the committed offset alone.
+// removed before the group finished them. It saves that count for a group that is in use. The loss of an idle group
+// follows from its offset, until a commit moves that. A node that does not lead goes by the committed offset alone.
 func (c *Coordinator) LagAndLoss(
 	name, topic string, at entry.QueueOffset, b storageclient.Bounds,
 ) (lag, removed int64) {
@@ -129,11 +134,36 @@ func (c *Coordinator) LagAndLoss(
 		return lag, removed
 	}
 	q := groupQueue{name, topic, at.Queue}
+	isIdle := func() bool { return !s.groupMeta.Activities.Of(name).InUse }
+	if at.Offset != entry.NoOffset && isIdle() {
+		removed, changed := s.groupMeta.Losses.TotalOfIdle(q.metaKey(), at.Offset, b.Min, isIdle)
+		if changed {
+			s.saver.markDirty()
+		}
+		return lag, removed
+	}
 	if s.groupMeta.Losses.KnowsStartOffset(q.metaKey(), at.Offset != entry.NoOffset) ||
 		s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}
 	return lag, s.countRetentionLoss(q, at.ResetEpoch, begin, unfinished)
+}
+
+// CountLossBeforeCommit saves the count of the removed messages that a commit is about to pass over, as nothing shows
+// them afterwards. A node takes commits a moment before its coordinator has started, so the call may wait for that.
+func (c *Coordinator) CountLossBeforeCommit(
+	ctx context.Context, name, topic string, at entry.QueueOffset, b storageclient.Bounds,
+) {
+	s := c.session.Load()
+	for end := time.Now().Add(maxStartWait); s == nil && at.Offset != entry.NoOffset; s = c.session.Load() {
+		if time.Now().After(end) || !backoff.Sleep(ctx, pollInterval) {
+			return
+		}
+	}
+	if s != nil {
+		s.recordUse(name, false)
+		c.LagAndLoss(name, topic, at, b)
+	}
 }
 
 // countGapAsLoss counts as removed the offsets in a gap of the archive that a group has not committed.

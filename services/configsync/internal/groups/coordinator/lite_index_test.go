@@ -58,7 +58,7 @@ func TestANewLiteGroupHasNotMissedWhatAnotherGroupHasRead(t *testing.T) {
 			r.begins[place{topic, 0}] = 5
 			r.mu.Unlock()
 			r.putLite("a", 6)
-			r.c.LagAndLoss("other", topic, entry.QueueOffset{Offset: readByOther}, bounds)
+			r.c.CountLossBeforeCommit(r.t.Context(), "other", topic, entry.QueueOffset{Offset: readByOther}, bounds)
 			r.commitOffset(topic, "other", 6)
 			r.must(r.tables.FlushCommits(r.t.Context()))
 			r.subscribe("m", "a")

@@ -37,6 +37,7 @@ func (g *group) withLockIfLive(f func(*group)) (called bool) {
 func (s *session) withEnsuredGroup(name string, f func(*group) error) (err error) {
 	use := func(g *group) {
 		g.usedAt = s.now()
+		s.recordUse(name, false)
 		err = f(g)
 	}
 	for !s.withGroup(name, use) {

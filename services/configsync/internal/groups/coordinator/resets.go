@@ -78,10 +78,11 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 	}
 }
 
-// maintainResetsAndHolds announces resets and releases holds while the node leads.
+// maintainResetsAndHolds announces resets, releases holds and follows changes of groups while the node leads.
 func (ld *leader) maintainResetsAndHolds(ctx context.Context) {
 	var sc changedOffsetScanner
-	for backoff.Sleep(ctx, saveInterval) {
+	for changes := ld.newGroupChangeScanner(); backoff.Sleep(ctx, saveInterval); {
+		ld.followGroupChanges(changes)
 		held := ld.announceResetsAndFindHolds(sc.next(ld.opts.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
 		if err := ld.releaseOffsetHolds(ctx, held); err != nil {
 			ld.opts.Log.Debug("held offsets are not released", slog.Any("error", err))

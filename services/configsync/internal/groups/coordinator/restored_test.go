@@ -70,10 +70,12 @@ func TestARestoreKeepsTheCountOfRemovedMessages(t *testing.T) {
 				}
 				r.put("T", 0, 10)
 				r.commit(2)
+				r.c.ObserveSelfCommit("G")
 				expectRemoved(2, 5, 3)
 				r.commit(restoredOffset)
 				r.restoreFolder(r.c.ExportProgress())
 				r.handOver(0)
+				r.c.ObserveSelfCommit("G") // The offset only moves while the group is in use.
 				expectRemoved(restoredOffset, 5, 3)
 				expectRemoved(7, 8, 4)
 			})

@@ -118,6 +118,7 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	defer s.saver.commitLock.Release()
 	s.sweepDeliveredRanges()
+	s.sweepActivities()
 	out, err := s.takeSnapshot((*group).sweep)
 	s.usage.openMessages.Store(out.openMessages)
 	s.groupMeta.Losses.WarnOfNewLosses(s.opts.Log)

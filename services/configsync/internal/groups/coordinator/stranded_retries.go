@@ -166,6 +166,7 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
 			continue
 		}
+		ld.recordUse(name, false)
 		ld.coordinator.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
 		if spans := ld.unfinishedRanges(name, stored, at, b); len(spans) > 0 {
 			all = append(all, strandedRetries{

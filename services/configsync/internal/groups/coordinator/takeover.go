@@ -88,6 +88,7 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 	s.groupMeta.Inherit(&state.Meta)
 	s.mergeBroadcasterRewinds(found.all, from.Epochs)
 	s.mergeSnapshots(state, found.othersOfEpoch, shared, role)
+	s.distrustOldIdleTimes(found, missedGeneration)
 	if err := s.markInheritedRangesLost(ctx, from); err != nil {
 		return err
 	}
@@ -147,8 +148,9 @@ func (s *session) mergeSnapshots(
 }
 
 // mergeClassicState adds what an acting master knows of classic consumers, which would otherwise seem to come from an
-// unknown log.
+// unknown log, and which groups it has served.
 func (s *session) mergeClassicState(acting *snapshot.State) {
+	s.groupMeta.Activities.Merge(&acting.Meta.Activities)
 	s.groupMeta.Delivered.Merge(&acting.Meta.Delivered)
 	s.groupMeta.Broadcasters.MergeMissing(&acting.Meta.Broadcasters)
 }

@@ -1,5 +1,6 @@
 // Package groupmeta holds what a coordinator remembers about consumer groups besides their messages in flight: what
-// retention and filters have taken from them, when they have started, and how far classic consumers have read.
+// retention and filters have taken from them, when they have started, how far classic consumers have read, and since
+// when they are idle.
 //
 // Each kind of metadata knows what has changed since the last snapshot, and encodes that as ../snapshot/FORMAT.md says.
 // Each kind has its own lock, which is taken after the coordinator's locks. Metadata that is being read from a

@@ -19,6 +19,8 @@ const (
 	// rangesPrefix begins the name of a pseudo lite group, which encodes the delivered ranges. Release 5 drops that group
 	// as it has no members. That is right, because release 5 would not keep the ranges up to date.
 	rangesPrefix = "#"
+	// activitiesPrefix does the same for the activities, which release 8 drops. No group's name begins with it either.
+	activitiesPrefix = "!"
 )
 
 // stashInStartTimes stores a number that is not negative as its complement, so it is forgotten only after all start
@@ -91,26 +93,35 @@ func (rs *Broadcasters) HasFollowedReset(q Queue, client string, reset uint64) b
 	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{PositionAccepted: true, TruncationID: reset}
 }
 
-// IsEncodedRanges reports whether the name of a lite group in a snapshot is a result of EncodeAsText.
-func IsEncodedRanges(name string) bool { return strings.HasPrefix(name, rangesPrefix) }
-
-// EncodeAsText encodes the changed delivered ranges as text, or all ranges for a base. It returns "" if there are none.
-func (rs *DeliveredRanges) EncodeAsText(isBase bool) string {
-	const noChanges = "\x00\x00"
-	changes := rs.appendChanges(nil, isBase)
-	if string(changes) == noChanges {
-		return ""
+// EncodeAsTexts encodes the changed activities and delivered ranges, or all for a base, as names of pseudo lite groups.
+func (n *Metadata) EncodeAsTexts(isBase bool) (texts []string) {
+	add := func(prefix string, changes []byte) {
+		const noChanges = "\x00\x00"
+		if string(changes) != noChanges {
+			texts = append(texts, prefix+base64.RawStdEncoding.EncodeToString(changes))
+		}
 	}
-	return rangesPrefix + base64.RawStdEncoding.EncodeToString(changes)
+	add(activitiesPrefix, n.Activities.appendChanges(nil, isBase))
+	add(rangesPrefix, n.Delivered.appendChanges(nil, isBase))
+	return texts
 }
 
-// ReadText applies the changes that EncodeAsText has encoded.
-func (rs *DeliveredRanges) ReadText(text string) error {
-	changes, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(text, rangesPrefix))
+// ReadText applies the changes that EncodeAsTexts has encoded. It returns false for the name of a real lite group.
+func (n *Metadata) ReadText(text string) (isEncoded bool, _ error) {
+	var apply func(*packed.Reader)
+	switch {
+	case strings.HasPrefix(text, rangesPrefix):
+		apply = n.Delivered.readChanges
+	case strings.HasPrefix(text, activitiesPrefix):
+		apply = n.Activities.readChanges
+	default:
+		return false, nil
+	}
+	changes, err := base64.RawStdEncoding.DecodeString(text[1:])
 	if err != nil {
-		return err
+		return true, err
 	}
 	r := packed.NewReader(changes, false)
-	rs.readChanges(r)
-	return r.Err()
+	apply(r)
+	return true, r.Err()
 }

@@ -30,7 +30,7 @@ func (retentionLoss) read(r *packed.Reader) retentionLoss {
 }
 
 // RetentionLosses counts the messages that retention has removed before a group finished them. It also covers the
-// groups that commit offsets by themselves.
+// groups that commit offsets by themselves. An idle group needs no entry while its offset shows the whole loss.
 type RetentionLosses struct {
 	changeTrackingMap[Queue, retentionLoss]
 
@@ -60,6 +60,18 @@ func (l *RetentionLosses) AddRemoved(
 	return x.count + n, true
 }
 
+// TotalOfIdle returns what AddRemoved would for a group that stands at an offset, but stores nothing. It drops an entry
+// that says no more than this offset does. isIdle is called under the lock, so that the entry for a commit stays.
+func (l *RetentionLosses) TotalOfIdle(at Queue, offset, begin int64, isIdle func() bool) (total int64, changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	x, known := l.entries[at]
+	if changed = known && x.countedUpTo <= begin && x.count == x.countedUpTo-offset && isIdle(); changed {
+		l.remove(at)
+	}
+	return x.count + max(0, begin-max(x.countedUpTo, offset)), changed
+}
+
 // KnowsStartOffset reports whether it is known from which offset on a group is meant to get the messages of a queue. It
 // drops the entry of StartCounting once the group has an offset.
 func (l *RetentionLosses) KnowsStartOffset(q Queue, hasOffset bool) bool {
@@ -72,15 +84,48 @@ func (l *RetentionLosses) KnowsStartOffset(q Queue, hasOffset bool) bool {
 	return known || hasOffset
 }
 
-// WarnOfNewLosses logs the messages that were counted since its last call.
+// WarnOfNewLosses logs one summary of the messages that were counted since its last call.
 func (l *RetentionLosses) WarnOfNewLosses(log *slog.Logger) {
 	l.mu.Lock()
 	unlogged := l.unloggedCounts
 	l.unloggedCounts = nil
 	l.mu.Unlock()
+	var sum LossSummary
 	for at, n := range unlogged {
-		log.Warn("retention has removed messages before a group finished them",
-			slog.String("group", at[0]), slog.String("topic", at[1]), slog.Int64("messages", n))
+		sum.Add(at[0], at[1], n)
+	}
+	if sum.Total > 0 {
+		log.Warn("retention has removed messages before a group finished them", sum.Attrs()...)
+	}
+}
+
+// LossSummary adds up the losses of groups for one line of the log. The zero value is empty.
+type LossSummary struct {
+	Total int64
+
+	groups       map[string]bool
+	group, topic string // where the most messages were removed
+	most         int64
+}
+
+// Add adds what a group has lost in a topic.
+func (s *LossSummary) Add(group, topic string, messages int64) {
+	if messages == 0 {
+		return
+	}
+	if s.groups == nil {
+		s.groups = map[string]bool{}
+	}
+	if s.groups[group], s.Total = true, s.Total+messages; messages > s.most {
+		s.group, s.topic, s.most = group, topic, messages
+	}
+}
+
+// Attrs returns the largest loss and the sums, as attributes of a line.
+func (s *LossSummary) Attrs() []any {
+	return []any{
+		slog.String("group", s.group), slog.String("topic", s.topic), slog.Int64("messages", s.most),
+		slog.Int("all_groups", len(s.groups)), slog.Int64("all_messages", s.Total),
 	}
 }
 

@@ -9,10 +9,11 @@ type Metadata struct {
 	Broadcasters Broadcasters
 	Delivered    DeliveredRanges
 	StartTimes   StartTimes
+	Activities   Activities
 }
 
 // AppendChanges appends the entries that have changed since its last call, or all entries for a base snapshot. It
-// leaves out the delivered ranges, which have another place in a record.
+// leaves out the delivered ranges and the activities, which have another place in a record.
 func (n *Metadata) AppendChanges(b []byte, isBase bool) []byte {
 	b = n.FilterCounts.appendChanges(n.Losses.appendChanges(b, isBase), isBase)
 	return n.StartTimes.appendChanges(n.Broadcasters.appendChanges(b, isBase), isBase)
@@ -44,6 +45,7 @@ func (n *Metadata) Inherit(from *Metadata) {
 	n.Losses.entries, n.FilterCounts.entries = from.Losses.entries, from.FilterCounts.entries
 	n.Broadcasters.entries, n.Delivered.entries = from.Broadcasters.entries, from.Delivered.entries
 	n.StartTimes.Merge(&from.StartTimes)
+	n.Activities.Merge(&from.Activities)
 }
 
 // ForgetQueue drops the counts and the start time that belong to a removed offset.

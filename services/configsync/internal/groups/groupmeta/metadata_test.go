@@ -34,18 +34,21 @@ func TestStartTimesAreBounded(t *testing.T) {
 }
 
 func FuzzReaches(f *testing.F) {
-	f.Add("AQYCAwcAKDwA")
+	f.Add("#AQYCAwcAKDwA")
+	f.Add("!AQYKAA")
 	f.Fuzz(func(t *testing.T, text string) {
-		var read DeliveredRanges
-		if read.ReadText(text) != nil {
+		var read, again Metadata
+		if _, err := read.ReadText(text); err != nil {
 			return
 		}
-		var again DeliveredRanges
-		if saved := read.EncodeAsText(true); saved != "" && again.ReadText(saved) != nil {
-			t.Fatalf("%q cannot be read", saved)
+		for _, saved := range read.EncodeAsTexts(true) {
+			if isEncoded, err := again.ReadText(saved); !isEncoded || err != nil {
+				t.Fatalf("%q cannot be read", saved)
+			}
 		}
-		if !maps.Equal(read.entries, again.entries) {
-			t.Errorf("%v was saved as %v", read.entries, again.entries)
+		if !maps.Equal(read.Delivered.entries, again.Delivered.entries) ||
+			!maps.Equal(read.Activities.entries, again.Activities.entries) {
+			t.Errorf("%q was saved as %q", text, again.EncodeAsTexts(true))
 		}
 	})
 }

@@ -77,7 +77,7 @@ func (s *Snapshot) EncodeAfter(previous *Snapshot, r Record) {
 		previous = new(Snapshot)
 	}
 	body := append(r.Meta.AppendChanges(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.LiteRows...)
-	if text := r.Meta.Delivered.EncodeAsText(r.IsBase); text != "" {
+	for _, text := range r.Meta.EncodeAsTexts(r.IsBase) {
 		body = lite.AppendOpaqueRow(body, text)
 	}
 	s.appendRecord(previous, body)

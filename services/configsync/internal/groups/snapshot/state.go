@@ -143,11 +143,9 @@ func (st *State) EncodeOldFormat(head *Snapshot, format byte) []byte {
 // readLite applies the rows that end a record.
 func (st *State) readLite(r *packed.Reader) {
 	st.Lite.Read(r, func(text string) bool {
-		isForeign := groupmeta.IsEncodedRanges(text)
-		if isForeign {
-			if err := st.Meta.Delivered.ReadText(text); err != nil {
-				r.Fail(err)
-			}
+		isForeign, err := st.Meta.ReadText(text)
+		if err != nil {
+			r.Fail(err)
 		}
 		return isForeign
 	})

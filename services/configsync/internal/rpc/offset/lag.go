@@ -45,13 +45,14 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		liteRows: s.newLiteRowBuilder(req.GetLiteTopic(), req.GetFresh()), backlogView: req.GetIncludeUncommitted(),
 		classicOffsetKeys: s.classicOffsetKeys(req),
 	}
+	rows.chooseGroups(int(req.GetMaxIdleGroups()))
 	added := slices.AppendSeq(rows.liteRows.offsetKeys(req.GetGroup()), maps.Keys(rows.classicOffsetKeys))
 	for at, queues := range s.offsetsWithRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
 		}
-		if req.GetGroup() != "" && group != req.GetGroup() ||
+		if !asksForGroup(req, group) || !rows.isChosen(group) ||
 			req.GetLiteTopic() != "" && topic != req.GetTopicPrefix() ||
 			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
 			continue
@@ -60,7 +61,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		if err != nil {
 			return nil, err
 		}
-		for _, l := range lags {
+		for _, l := range rows.withActivity(group, lags) {
 			if at == key && l.GetQueueId() <= queue {
 				continue
 			}
@@ -69,11 +70,16 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 				resp.NextPageToken = rpc.PageToken(strconv.Itoa(int(last.GetQueueId())) + " " + entry.OffsetKey(last.GetTopic(), last.GetGroup()))
 				return resp, nil
 			}
-			bytes += len(at) + len(l.GetRetries().GetOldestMessageId()) + proto.Size(l.GetLite()) + lagSize
+			bytes += proto.Size(l) + lagFraming
 			resp.Lags = append(resp.Lags, l)
 		}
 	}
 	return resp, nil
+}
+
+func asksForGroup(req *configsyncv1.ListLagRequest, group string) bool {
+	return group == cmp.Or(req.GetGroup(), group) &&
+		group > req.GetAfterGroup() && group <= cmp.Or(req.GetLastGroup(), group)
 }
 
 // classicOffsetKeys returns the keys of the topics that running classic consumers subscribe to, if the request asks
@@ -99,7 +105,7 @@ func firstLagKey(req *configsyncv1.ListLagRequest) string {
 	if req.GetStartTopic() == "" {
 		return req.GetTopicPrefix()
 	}
-	return max(req.GetTopicPrefix(), entry.OffsetKey(req.GetStartTopic(), ""))
+	return max(req.GetTopicPrefix(), entry.OffsetKey(req.GetStartTopic(), req.GetStartGroup()))
 }
 
 func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error {
@@ -126,6 +132,7 @@ type lagRowBuilder struct {
 	liteRows          *liteRowBuilder
 	backlogView       bool            // Only what consumers still have to read is listed.
 	classicOffsetKeys map[string]bool // see classicOffsetKeys
+	chosenIdleGroups  map[string]bool // see chooseGroups; nil: all groups are chosen
 }
 
 // build returns the rows of a group that has these offsets in a topic.
@@ -146,8 +153,8 @@ func (r *lagRowBuilder) build(
 	return r.queueLags(group, topic, offsets, bounds, waiting), nil
 }
 
-// lagSize is what a Lag takes beside its names, at most.
-const lagSize = 150
+// lagFraming is what a Lag takes in a list beside its own bytes, at most.
+const lagFraming = 4
 
 func parseLagToken(token string) (key string, queue int32, err error) {
 	raw, err := rpc.ParsePageToken(token)

@@ -12,6 +12,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
@@ -56,16 +57,28 @@ func (s *Service) liteSettingsOf(group string) rocketmq.LiteGroup {
 	return rocketmq.LiteGroup{}
 }
 
-// liteGroups returns the lite groups whose parent topic exists, by parent.
+// liteGroupIndex has the lite groups of one table of groups, so that not each page of the lag searches all groups.
+type liteGroupIndex struct {
+	groups   *table.Table
+	byParent map[string][]string
+}
+
+// liteGroups returns the lite groups whose parent topic exists, by parent. The lists must not be changed.
 func (s *Service) liteGroups() map[string][]string {
-	all, topics := map[string][]string{}, s.tables.Snapshot(entry.Topics)
-	for e := range s.tables.Snapshot(entry.Groups).Ascend("") {
-		if config, ok := e.Value.(*entry.GroupConfig); ok {
-			if parent := config.Attributes[rocketmq.AttributeLiteParent]; parent != "" && topics.Topic(parent) != nil {
-				all[parent] = append(all[parent], e.Key)
+	groups, topics := s.tables.Snapshot(entry.Groups), s.tables.Snapshot(entry.Topics)
+	index := s.liteGroupIndex.Load()
+	if index == nil || index.groups != groups {
+		index = &liteGroupIndex{groups, map[string][]string{}}
+		for e := range groups.Ascend("") {
+			if config, ok := e.Value.(*entry.GroupConfig); ok && config.Attributes[rocketmq.AttributeLiteParent] != "" {
+				parent := config.Attributes[rocketmq.AttributeLiteParent]
+				index.byParent[parent] = append(index.byParent[parent], e.Key)
 			}
 		}
+		s.liteGroupIndex.Store(index)
 	}
+	all := maps.Clone(index.byParent)
+	maps.DeleteFunc(all, func(parent string, _ []string) bool { return topics.Topic(parent) == nil })
 	return all
 }
 

@@ -15,6 +15,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -114,6 +115,8 @@ func (*liteWorld) DescribeLite(_, _ string, _ []*configsyncv1.LiteTopicLag)     
 func (*liteWorld) ApplyAndReplicateReset(context.Context, table.Reset, uint32) []string { return nil }
 
 func (*liteWorld) WithExpiriesPaused(_ context.Context, f func() error) error { return f() }
+
+func (*liteWorld) GroupActivity(string) (groupmeta.Activity, bool) { return groupmeta.Activity{}, true }
 
 func (*liteWorld) IsTopicUnsubscribed(string, string) bool { return false }
 
@@ -235,7 +238,9 @@ func TestOtherTopicsAreMeasuredWhenLiteTopicsCannotBeCounted(t *testing.T) {
 	if err := lite.computeAllLags(t.Context()); !errors.Is(err, w.failure) {
 		t.Errorf("the count ends with %v", err)
 	}
-	lags, err := s.topicLags(t.Context(), storageclient.NewBoundsCache(w), lite)
+	var lags []topicLag
+	rows := s.newBacklogRows(storageclient.NewBoundsCache(w), lite)
+	err := rows.sumByTopic(t.Context(), rows.isChosen, func(l topicLag) { lags = append(lags, l) })
 	if err != nil || len(lags) != 1 || lags[0].topic != "orders" {
 		t.Errorf("the lags are %v (%v), want only the lag in orders", lags, err)
 	}

@@ -32,24 +32,21 @@ func isClassicRetryTopic(topic, group string) bool {
 // none. It leaves out the offsets in lite topics, and adds the given keys in the same way. It may change that slice.
 func (s *Service) offsetsWithRetryTopics(from, group string, keys []string) iter.Seq2[string, *entry.Offsets] {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return key < from })
-	groups := s.tables.Snapshot(entry.Groups)
-	for e := range s.tables.Snapshot(entry.Topics).ScanPrefix(rocketmq.RetryPrefix+group, "") {
-		name := strings.TrimPrefix(e.Key, rocketmq.RetryPrefix)
-		if group != "" && name != group {
-			break
-		}
-		// The retry topics of sharing members begin alike, but do not end with the name of a group.
-		if key := entry.OffsetKey(e.Key, name); key >= from && groups.Group(name) != nil {
-			keys = append(keys, key)
-		}
-	}
 	slices.Sort(keys)
 	keys = slices.Compact(keys)
+	return withEmptyOffsets(withEmptyOffsets(s.nonLiteOffsets(from), s.retryTopicKeys(from, group)), slices.Values(keys))
+}
+
+// withEmptyOffsets merges sorted keys into sorted offsets. A key that has no offsets gets empty ones.
+func withEmptyOffsets(all iter.Seq2[string, *entry.Offsets], keys iter.Seq[string]) iter.Seq2[string, *entry.Offsets] {
 	return func(yield func(string, *entry.Offsets) bool) {
-		keys, none := keys, entry.NewOffsets()
-		for key, offsets := range s.nonLiteOffsets(from) {
-			for ; len(keys) > 0 && keys[0] <= key; keys = keys[1:] {
-				if keys[0] < key && !yield(keys[0], none) {
+		next, stop := iter.Pull(keys)
+		defer stop()
+		none := entry.NewOffsets()
+		added, ok := next()
+		for key, offsets := range all {
+			for ; ok && added <= key; added, ok = next() {
+				if added < key && !yield(added, none) {
 					return
 				}
 			}
@@ -57,11 +54,49 @@ func (s *Service) offsetsWithRetryTopics(from, group string, keys []string) iter
 				return
 			}
 		}
-		for _, key := range keys {
-			if !yield(key, none) {
-				return
+		for ok && yield(added, none) {
+			added, ok = next()
+		}
+	}
+}
+
+// retryTopicKeys returns the sorted offset keys of the retry topic of a group, or of each group for "", from a key on.
+// It reads only as far as its caller does. A topic's key can sort after the keys of longer names, as "a@" does after
+// "a1@", so each key is held back until the topics have passed it.
+func (s *Service) retryTopicKeys(from, only string) iter.Seq[string] {
+	groups, topics := s.tables.Snapshot(entry.Groups), s.tables.Snapshot(entry.Topics)
+	return func(yield func(string) bool) {
+		var held []string
+		hold := func(topic string) {
+			// The retry topics of sharing members begin alike, but do not end with the name of a group.
+			name, isRetry := strings.CutPrefix(topic, rocketmq.RetryPrefix)
+			if key := entry.OffsetKey(topic, name); isRetry && key >= from && groups.Group(name) != nil {
+				i, _ := slices.BinarySearch(held, key)
+				held = slices.Insert(held, i, key)
 			}
 		}
+		holdIfExists := func(topic string) {
+			if topics.Topic(topic) != nil {
+				hold(topic)
+			}
+		}
+		if only != "" {
+			holdIfExists(rocketmq.RetryPrefix + only)
+			slices.Values(held)(yield)
+			return
+		}
+		for length := range min(len(from), rocketmq.MaxRetryTopic) {
+			holdIfExists(from[:length+1])
+		}
+		for e := range topics.ScanPrefix(rocketmq.RetryPrefix, from) {
+			for ; len(held) > 0 && held[0] < e.Key; held = held[1:] {
+				if !yield(held[0]) {
+					return
+				}
+			}
+			hold(e.Key)
+		}
+		slices.Values(held)(yield)
 	}
 }
 

@@ -1,27 +1,23 @@
 package offset
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 const (
-	// maxMetricSeries bounds the series of a scrape: the groups and topics with the most messages left.
+	// maxMetricSeries bounds the series of each metric, see chooseSeries.
 	maxMetricSeries = 1000
 	// measureTimeout bounds what a scrape waits for the storage.
-	measureTimeout    = 2 * time.Second
-	lossCheckInterval = 2 * time.Second
+	measureTimeout = 2 * time.Second
 )
 
 // RegisterMetrics makes the gauges of what ListLag says, by consumer group and topic. Only the node that leads has them, so that
@@ -41,25 +37,19 @@ func (s *Service) RegisterMetrics(m metric.Meter) error {
 		}
 		lite := s.newLiteRowBuilder("", false)
 		uncounted := lite.computeAllLags(ctx)
+		ends := storageclient.NewBoundsCache(s.queues)
+		rows := s.newBacklogRows(ends, lite)
+		rows.chooseGroups(maxMetricSeries)
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
-		ends := storageclient.NewBoundsCache(s.queues)
-		lags, err := s.topicLags(ctx, ends, lite)
-		if err != nil {
+		var lags []topicLag
+		if err := rows.sumByTopic(ctx, rows.isChosen, func(l topicLag) { lags = append(lags, l) }); err != nil {
 			return fmt.Errorf("measure consumer lag: %w", err)
 		}
 		s.observeGroups(ctx, o, groups, lags, ends)
 		s.storeTimeCache.fillOldestTimes(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
-		for i, g := range groups.lagGauges {
-			slices.SortFunc(lags,
-				func(a, b topicLag) int { return cmp.Compare(b.messageCounts[i], a.messageCounts[i]) })
-			for _, l := range lags[:min(len(lags), maxMetricSeries)] {
-				if i == lagCount || l.messageCounts[i] > 0 {
-					o.ObserveInt64(g, l.messageCounts[i], l.attributes())
-				}
-			}
-		}
+		groups.observeCounts(o, lags)
 		return uncounted
 	}, all...)
 	return err
@@ -76,6 +66,7 @@ const (
 // topicLag is where a consumer group stands in a topic.
 type topicLag struct {
 	group, topic    string
+	rank            int64 // the rank of the group's activity
 	messageCounts   [countKinds]int64
 	maxOffsetSum    int64                         // the sum of the queues' end offsets
 	oldestPositions []storageclient.QueuePosition // the oldest unfinished message of each queue with lag
@@ -86,30 +77,28 @@ func (l topicLag) attributes() metric.MeasurementOption {
 	return metric.WithAttributes(attribute.String("consumer_group", l.group), attribute.String("topic", l.topic))
 }
 
-// topicLags returns the lags of all groups.
-func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache, lite *liteRowBuilder) ([]topicLag, error) {
-	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
-	defer cancel()
-	var all []topicLag
-	rows := &lagRowBuilder{
+func (s *Service) newBacklogRows(ends *storageclient.BoundsCache, lite *liteRowBuilder) *lagRowBuilder {
+	return &lagRowBuilder{
 		service: s, boundsCache: ends, waitingRetries: &waitingRetryCache{storage: s.queues},
 		liteRows: lite, backlogView: true,
 	}
-	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
+}
+
+// sumByTopic calls visit with the lag of each chosen group in each of its topics.
+func (r *lagRowBuilder) sumByTopic(ctx context.Context, chosen func(group string) bool, visit func(topicLag)) error {
+	for at, offsets := range r.readers(chosen) {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !lite.isGroupBound(topic, group) && (!offsets.HasAnyOffset() && !isClassicRetryTopic(topic, group) ||
-			s.isGroupOrTopicDeleted(group, topic, offsets)) {
-			continue
-		}
-		lags, err := rows.build(ctx, topic, group, offsets)
+		lags, err := r.build(ctx, topic, group, offsets)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if len(lags) > 0 || offsets.HasAnyOffset() {
-			all = append(all, sumLags(group, topic, lags))
+			sum := sumLags(group, topic, lags)
+			sum.rank = r.service.rankOf(group)
+			visit(sum)
 		}
 	}
-	return all, nil
+	return nil
 }
 
 func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
@@ -137,27 +126,4 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 		}
 	}
 	return sum
-}
-
-// WatchRetentionLosses looks at all groups after retention has removed messages, so that their losses are logged
-// without a call or a scrape. It returns nil when ctx ends.
-func (s *Service) WatchRetentionLosses(ctx context.Context) error {
-	for seen := int64(0); backoff.Sleep(ctx, lossCheckInterval); {
-		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
-			continue
-		}
-		if log, err := s.queues.LogState(ctx); err == nil && log.FirstOffset != seen {
-			if s.logRetentionLosses(ctx) == nil { // else the next look tries again
-				seen = log.FirstOffset
-			}
-		}
-	}
-	return nil
-}
-
-func (s *Service) logRetentionLosses(ctx context.Context) error {
-	lite := s.newLiteRowBuilder("", true)
-	uncounted := lite.computeAllLags(ctx)
-	_, err := s.topicLags(ctx, storageclient.NewBoundsCache(s.queues), lite)
-	return cmp.Or(err, uncounted)
 }

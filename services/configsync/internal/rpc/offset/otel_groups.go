@@ -23,7 +23,7 @@ type groupMeters struct {
 }
 
 func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, err error) {
-	const bound = "; 1,000 groups at most, first those with dead letters, then those with the most lag."
+	const bound = "; 1,000 groups at most, first those that are in use."
 	keep := func(i metric.Int64Observable, failure error) metric.Int64Observable {
 		all, err = append(all, i), cmp.Or(err, failure)
 		return i
@@ -35,7 +35,7 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 		return keep(m.Int64ObservableCounter(name, metric.WithUnit("{message}"), metric.WithDescription(about+bound)))
 	}
 	topicGauge := func(name, about string) metric.Int64Observable {
-		return gauge(name, "{message}", about+"; the 1,000 groups and topics with the most.")
+		return gauge(name, "{message}", about+"; 1,000 series at most, first those of groups in use.")
 	}
 	g := &groupMeters{
 		lagGauges: [countKinds]metric.Int64Observable{
@@ -44,7 +44,7 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 			topicGauge("tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"),
 		},
 		lagAge: gauge("tandem.consumer.lag.age", "s",
-			"Age of the oldest message that a consumer group has left in a topic; the 1,000 oldest."),
+			"Age of the oldest message that a consumer group has left in a topic; 1,000 series at most."),
 		members: gauge("tandem.consumer.members", "{member}", "Members of a consumer group, of all protocols"+bound),
 		waitingDeadLetters: gauge("tandem.consumer.dead.messages", "{message}",
 			"Dead letters that were not resent"+bound),
@@ -60,15 +60,26 @@ func (g *groupMeters) observeAges(o metric.Observer, lags []topicLag) {
 	age := func(l topicLag) int64 { return max(0, now-cmp.Or(l.oldestStoredAt, now)) }
 	lags = slices.DeleteFunc(slices.Clone(lags),
 		func(l topicLag) bool { return len(l.oldestPositions) > 0 && l.oldestStoredAt == 0 })
-	slices.SortStableFunc(lags, func(a, b topicLag) int { return cmp.Compare(age(b), age(a)) })
-	for _, l := range lags[:min(len(lags), maxMetricSeries)] {
+	for _, l := range chooseSeries(lags, func(l topicLag) (int64, [2]int64) { return l.rank, [2]int64{age(l)} }) {
 		o.ObserveInt64(g.lagAge, age(l)/1000, l.attributes())
+	}
+}
+
+func (g *groupMeters) observeCounts(o metric.Observer, lags []topicLag) {
+	for i, gauge := range g.lagGauges {
+		needsNone := func(l topicLag) bool { return i != lagCount && l.messageCounts[i] == 0 }
+		all := slices.DeleteFunc(slices.Clone(lags), needsNone)
+		weigh := func(l topicLag) (int64, [2]int64) { return l.rank, [2]int64{l.messageCounts[i]} }
+		for _, l := range chooseSeries(all, weigh) {
+			o.ObserveInt64(gauge, l.messageCounts[i], l.attributes())
+		}
 	}
 }
 
 // groupStats is where a consumer group stands in all its topics.
 type groupStats struct {
 	name                                 string
+	rank                                 int64 // the rank of its activity
 	lag, waitingDeadLetters, deadLetters int64
 	hasRetryTopic                        bool  // it has an offset in %RETRY%group
 	classicRetries                       int64 // the end of that topic
@@ -81,7 +92,7 @@ func (s *Service) observeGroups(
 	groups := map[string]*groupStats{}
 	of := func(name string) *groupStats {
 		if groups[name] == nil {
-			groups[name] = &groupStats{name: name}
+			groups[name] = &groupStats{name: name, rank: s.rankOf(name)}
 		}
 		return groups[name]
 	}
@@ -101,11 +112,9 @@ func (s *Service) observeGroups(
 			f.waitingDeadLetters, f.deadLetters = f.waitingDeadLetters+q.GetWaiting(), f.deadLetters+q.GetEnd()
 		}
 	}
-	all := slices.SortedFunc(maps.Values(groups), func(a, b *groupStats) int {
-		return cmp.Or(cmp.Compare(b.waitingDeadLetters, a.waitingDeadLetters),
-			cmp.Compare(b.lag, a.lag), cmp.Compare(a.name, b.name))
-	})
-	for _, f := range all[:min(len(all), maxMetricSeries)] {
+	all := slices.SortedFunc(maps.Values(groups), func(a, b *groupStats) int { return cmp.Compare(a.name, b.name) })
+	weigh := func(f *groupStats) (int64, [2]int64) { return f.rank, [2]int64{f.waitingDeadLetters, f.lag} }
+	for _, f := range chooseSeries(all, weigh) {
 		name := attribute.String("consumer_group", f.name)
 		group := metric.WithAttributes(name)
 		members, retries, filtered := s.Coordinator.GroupCounters(f.name)

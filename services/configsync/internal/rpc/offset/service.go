@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
@@ -81,6 +83,10 @@ type Coordinator interface {
 	WithExpiriesPaused(ctx context.Context, f func() error) error
 	// LagAndLoss returns the messages that a group has left in a queue, and those that retention has taken from it.
 	LagAndLoss(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
+	// CountLossBeforeCommit saves the count of the removed messages that a commit is about to pass over.
+	CountLossBeforeCommit(ctx context.Context, group, topic string, at entry.QueueOffset, b storageclient.Bounds)
+	// GroupActivity says when a group was last used. It returns false unless the node's coordinator leads.
+	GroupActivity(group string) (groupmeta.Activity, bool)
 	// IsTopicUnsubscribed reports whether a group has members, and none of them subscribes to a topic.
 	IsTopicUnsubscribed(group, topic string) bool
 	// ClassicTopicsByGroup returns the topics that classic members subscribe to, for each group that does not
@@ -127,6 +133,7 @@ type Service struct {
 	queues         StorageQueues // nil without a storage
 	storeTimeCache storeTimeCache
 	liteLagCache   liteLagCache
+	liteGroupIndex atomic.Pointer[liteGroupIndex]
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
@@ -229,7 +236,7 @@ func (s *Service) prepareCommit(ctx context.Context, o *configsyncv1.ConsumerOff
 		}
 		if max(at.Offset, 0) < c.Offset {
 			if b := s.queues.RecentQueueBounds(ctx, c.Topic, c.QueueID); at.Offset < b.Min {
-				s.Coordinator.LagAndLoss(c.Group, c.Topic, at, b)
+				s.Coordinator.CountLossBeforeCommit(ctx, c.Group, c.Topic, at, b)
 			}
 		}
 	}
