@@ -2,6 +2,7 @@ package monitoring
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -36,7 +38,7 @@ func scenes() map[string]scene {
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
 		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
 		"certificate": (*site).certificate, "standby": (*site).standby, "outage": (*site).outage,
-		"open-proxy": (*site).openProxy, "overload": (*site).overload,
+		"open-proxy": (*site).openProxy, "overload": (*site).overload, "abandoned": (*site).abandoned,
 	}
 }
 
@@ -285,6 +287,28 @@ func (s *site) consumers(ctx context.Context) []fault {
 		`TandemConsumerBehind consumer_group="idle", topic="orders"`, `TandemMessagesHidden topic="closed"`,
 		`TandemDeadLetters consumer_group="billing"`, "TandemTransactionsUnanswered",
 	}}}
+}
+
+func (s *site) abandoned(ctx context.Context) []fault {
+	c := s.group(cluster.Services, 1)
+	s.start(ctx)
+	return []fault{{"a stuck consumer beside 1,100 abandoned groups that have more and older lag", func() {
+		must.Do(put(ctx, c, topic, 1, nil))
+		var offsets []string
+		for i := range 1100 {
+			offsets = append(offsets, fmt.Sprintf(`"%s@anonymous-%d":{"0":0}`, topic, i))
+		}
+		file := &config.File{
+			Kind: configsyncv1.Kind_KIND_CONSUMER_OFFSETS,
+			Data: []byte(`{"offsetTable":{` + strings.Join(offsets, ",") + `}}`),
+		}
+		must.Get(must.Get(c.Config.Admin("")).Import(ctx, []*config.File{file}, false, false))
+		must.Do(put(ctx, c, topic, 1, nil))
+		s.repeat(ctx, func(ctx context.Context) error {
+			_, err := c.Config.Offsets().Commit(ctx, &config.Offset{Group: "billing", Topic: topic, Offset: 1}, false)
+			return err
+		})
+	}, []string{`TandemConsumerBehind consumer_group="billing", topic="orders"`}}}
 }
 
 func (s *site) dedup(ctx context.Context) []fault {
