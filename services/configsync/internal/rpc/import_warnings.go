@@ -11,7 +11,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -20,6 +19,8 @@ const (
 	maxImportWarnings = 100
 	// boundsTimeout is how long an import waits for the storage to list its queues.
 	boundsTimeout = 3 * time.Second
+	// unlistedPrefix begins the names of light queues and lite topics, which that list leaves out.
+	unlistedPrefix = "%LMQ%"
 )
 
 // importWarnings names the values of a table that only an import accepts, because RocketMQ's files may have them.
@@ -59,7 +60,7 @@ func (s *Admin) warnOfOffsetsBeyondEnds(ctx context.Context, t *table.Table) []s
 		topic, _, _ := strings.Cut(key, "@")
 		for q := range offsets.All() {
 			end, err := bounds.KnownMax(topic, q.Queue)
-			if err != nil || q.Offset <= end || record.IsLight(topic) { // The queues of lite topics are not listed.
+			if err != nil || q.Offset <= end || strings.HasPrefix(topic, unlistedPrefix) {
 				continue
 			}
 			if count++; count == 1 {

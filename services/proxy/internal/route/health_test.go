@@ -164,9 +164,10 @@ func TestAReportIsSentInFullOnlyToANodeThatLacksIt(t *testing.T) {
 		}
 		expect("without a change", 0, 2*rounds)
 		m.hasReport.Store(false)
-		expect("after the node's restart", 1, 2*rounds+1)
+		// The proxy also asks once whether a twin's report has taken the place of its own.
+		expect("after the node's restart", 1, 2*rounds+2)
 		m.isRelease7.Store(true)
-		expect("after the node's downgrade", rounds, 2*rounds+1)
+		expect("after the node's downgrade", rounds, 2*rounds+2)
 		m.isRelease7.Store(false)
 		expect("after the node's upgrade", 1, 2*rounds)
 	})

@@ -88,6 +88,14 @@ func (h *Handlers) clusterRequestTypes() []classic.RequestType {
 			Code: 101, Name: "GET_KV_CONFIG", Handler: h.getOrderConfig, Right: rightOnTopicField("key"),
 			About: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
 		},
+		{
+			Code: 224, Name: "GET_TOPICS_BY_CLUSTER", Handler: h.topicsOfCluster,
+			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list a cluster's topics",
+		},
+		{
+			Code: 219, Name: "GET_KVLIST_BY_NAMESPACE", Handler: h.listOrderConfigs,
+			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list the ordered topics with their write queues",
+		},
 	}
 }
 
@@ -104,14 +112,6 @@ func (h *Handlers) queryRequestTypes() []classic.RequestType {
 		{
 			Code: 206, Name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", Handler: h.topicList,
 			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "`topicList`",
-		},
-		{
-			Code: 224, Name: "GET_TOPICS_BY_CLUSTER", Handler: h.topicsOfCluster,
-			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list a cluster's topics",
-		},
-		{
-			Code: 219, Name: "GET_KVLIST_BY_NAMESPACE", Handler: h.listOrderConfigs,
-			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list the ordered topics with their write queues",
 		},
 		{
 			Code: 21, Name: "GET_ALL_TOPIC_CONFIG", Handler: h.topicTable,
