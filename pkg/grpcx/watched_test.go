@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -17,8 +18,8 @@ type scriptedConn struct {
 	net.Conn
 	pending           bytes.Buffer
 	readErr, writeErr error
-	lastAck           time.Time // set while TCP tries in vain
-	closed            bool
+	lastAck           atomic.Pointer[time.Time] // set while TCP tries in vain
+	closed            atomic.Bool
 }
 
 func (c *scriptedConn) Read(b []byte) (int, error) {
@@ -29,13 +30,13 @@ func (c *scriptedConn) Read(b []byte) (int, error) {
 }
 
 func (c *scriptedConn) Write(b []byte) (int, error) { return len(b), c.writeErr }
-func (c *scriptedConn) Close() error                { c.closed = true; return nil }
+func (c *scriptedConn) Close() error                { c.closed.Store(true); return nil }
 
 func (c *scriptedConn) UnansweredTime() time.Duration {
-	if c.lastAck.IsZero() {
-		return 0
+	if at := c.lastAck.Load(); at != nil {
+		return time.Since(*at)
 	}
-	return time.Since(c.lastAck)
+	return 0
 }
 
 // exchange is a watched connection with one answer, on stream 3.
@@ -78,7 +79,7 @@ func (x *exchange) end(err error) {
 // wait lets time pass, and does what gRPC does if the connection is given up meanwhile.
 func (x *exchange) wait(d time.Duration) {
 	<-time.After(d)
-	if synctest.Wait(); x.peer.closed {
+	if synctest.Wait(); x.peer.closed.Load() {
 		x.end(net.ErrClosed)
 	}
 }
@@ -121,13 +122,13 @@ var answerFates = map[string]struct {
 	},
 	"busy for an hour": {stays: true, play: func(x *exchange) { x.finish(3); x.wait(time.Hour) }},
 	"vanished before the answer": {lost: "lost", interrupted: true, play: func(x *exchange) {
-		x.peer.lastAck = time.Now().Add(-time.Second)
+		x.peer.lastAck.Store(new(time.Now().Add(-time.Second)))
 		x.finish(3)
 		x.wait(vanishedAfter)
 	}},
 	"vanished after the answer": {interrupted: true, play: func(x *exchange) {
 		x.finish(3)
-		x.peer.lastAck = time.Now()
+		x.peer.lastAck.Store(new(time.Now()))
 		x.wait(vanishedAfter)
 	}},
 }
@@ -146,8 +147,8 @@ func TestWhatCountsAsEvidenceOfALostAnswer(t *testing.T) {
 			x.answer.lost = func(late bool) { x.lost += map[bool]string{false: "lost", true: "late"}[late] }
 			x.conn.watch(x.answer)
 			c.play(x)
-			if x.lost != c.lost || x.answer.Interrupted() != c.interrupted || x.peer.closed == c.stays {
-				t.Errorf("%s: evidence %q, interrupted %v, closed %v", name, x.lost, x.answer.Interrupted(), x.peer.closed)
+			if x.lost != c.lost || x.answer.Interrupted() != c.interrupted || x.peer.closed.Load() == c.stays {
+				t.Errorf("%s: evidence %q, interrupted %v, closed %v", name, x.lost, x.answer.Interrupted(), x.peer.closed.Load())
 			}
 		})
 	}

@@ -183,6 +183,8 @@ func (as *Activities) KeepOnly(groups iter.Seq[string]) (changed bool) {
 func (as *Activities) Merge(other *Activities) {
 	as.mu.Lock()
 	defer as.mu.Unlock()
+	other.mu.Lock()
+	defer other.mu.Unlock()
 	for key, x := range other.entries {
 		switch own, known := as.entries[key]; {
 		case x == inUseEntry:
