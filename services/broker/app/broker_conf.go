@@ -181,22 +181,24 @@ func (b *brokerConf) refuse() {
 // dLedgerPeer matches a member in dLegerPeers, as n0-host:40911, with its host.
 var dLedgerPeer = regexp.MustCompile(`[^;\s-]+-([\w.:\[\]-]+):\d+`)
 
-// dLedgerHosts returns the value of nodes for the members of dLegerPeers. They get the file's listenPort, and members
-// that share a host get further ports.
+// dLedgerHosts returns the value of nodes for the members of dLegerPeers, which should be equal for all their files.
+// The members get the file's listenPort, unless some share a host, and so cannot all have that port.
 func (b *brokerConf) dLedgerHosts() string {
 	const portsApart = 20
-	firstPort, err := strconv.Atoi(b.byKey["listenPort"].Value)
-	if err != nil { // The key is missing, or is reported by itself.
-		firstPort = storagePort
-	}
 	var hosts []string
 	seen := map[string]int{}
 	for _, peer := range dLedgerPeer.FindAllStringSubmatch(b.byKey["dLegerPeers"].Value, -1) {
 		host := peer[1]
-		if seen[host]++; seen[host] > 1 || firstPort != storagePort {
-			host += ":" + strconv.Itoa(firstPort+portsApart*(seen[host]-1))
+		if seen[host]++; seen[host] > 1 {
+			host += ":" + strconv.Itoa(storagePort+portsApart*(seen[host]-1))
 		}
 		hosts = append(hosts, host)
+	}
+	port, err := strconv.Atoi(b.byKey["listenPort"].Value) // A wrong value is reported by itself.
+	if err == nil && port != storagePort && len(seen) == len(hosts) {
+		for i := range hosts {
+			hosts[i] += ":" + strconv.Itoa(port)
+		}
 	}
 	return strings.Join(hosts, ",")
 }

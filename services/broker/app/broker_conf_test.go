@@ -157,6 +157,10 @@ func TestBrokerConfThatCannotBeHonoured(t *testing.T) {
 			"enableDLegerCommitLog=true\nlistenPort=30911\ndLegerPeers=n0-mq-0:40911;n1-mq-1:40911;n2-mq-2:40911",
 			"enableDLegerCommitLog", "nodes=mq-0:30911,mq-1:30911,mq-2:30911",
 		},
+		{
+			"enableDLegerCommitLog=true\nlistenPort=30921\ndLegerPeers=n0-mq:40911;n1-mq:40912;n2-mq:40913",
+			"enableDLegerCommitLog", "nodes=mq,mq:10931,mq:10951",
+		},
 		{"storePathCommitLog=/disk2/log", "storePathCommitLog", "/home/mq/store/commitlog"},
 		{"brokerRole=SLAVE\nbrokerId=1\nnamesrvAddr=ns:9876", "brokerRole", "this slave has no master"},
 		{"nodes=mq-1,mq-2\nbrokerRole=SLAVE", "brokerRole", "the first of nodes"},
