@@ -59,3 +59,20 @@ func TestAClockThatWasSetBackHoldsNoDelayLevel(t *testing.T) {
 		})
 	}
 }
+
+func TestADelayLevelIsCappedAgainAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for _, ahead := range []time.Duration{time.Hour, 0} {
+			r.clockAhead.Store(int64(ahead))
+			r.put(&store.Message{Topic: plainTopic, Body: []byte("x"), Properties: []byte("DELAY\x013\x02")}) // 10 s
+			<-time.After(2 * time.Second)
+		}
+		r.stop()
+		r.start()
+		<-time.After(25 * time.Second)
+		if synctest.Wait(); r.service.Status().Levels != 0 {
+			t.Errorf("%d messages still wait", r.service.Status().Levels)
+		}
+	})
+}

@@ -16,6 +16,13 @@ func (l *pageList) dueAt(e Entry) int64 {
 	return due
 }
 
+// noteDue lets the next CapDelays know of a record's time.
+func (l *pageList) noteDue(due int64) {
+	if l.latest != 0 {
+		l.latest = max(l.latest, due)
+	}
+}
+
 // CapDelays handles records that were stored by a clock that was ahead of the present one. No record of a delay level
 // then waits longer than its delay from now on. RocketMQ delivers such a record at once, which would turn a small
 // difference between two masters' clocks into an early delivery. The caps are not saved.

@@ -80,7 +80,9 @@ func (t *Table) Due(task Task, now int64, limit int) (due []Item, err error) {
 			return nil, err
 		}
 		for i, e := range entries {
-			entries[i].Due = t.lists[e.Queue].dueAt(e)
+			l := t.lists[e.Queue]
+			entries[i].Due = l.dueAt(e)
+			l.noteDue(entries[i].Due) // A snapshot may have a page's capped time, and no cap.
 			next = min(next, max(entries[i].Due, t.retries[e.Ref].At))
 		}
 		if next > p.Next {

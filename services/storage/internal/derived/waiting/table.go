@@ -128,9 +128,7 @@ func (t *Table) add(e Entry) {
 		first := Ref{e.Queue, e.QueueOffset - e.QueueOffset%pageEntries}
 		l.pages = slices.Insert(l.pages, i, &page{savedPage: savedPage{First: first}})
 	}
-	if l.latest != 0 {
-		l.latest = max(l.latest, e.Due)
-	}
+	l.noteDue(e.Due)
 	p := l.pages[i]
 	if p.closed() {
 		p.Next = e.Due
