@@ -81,8 +81,10 @@ type SendGroupsResponse struct {
 	LaneTicket []byte `protobuf:"bytes,4,opt,name=lane_ticket,json=laneTicket,proto3" json:"lane_ticket,omitempty"`
 	// All further responses come on that lane.
 	ContinuesOnLane bool `protobuf:"varint,5,opt,name=continues_on_lane,json=continuesOnLane,proto3" json:"continues_on_lane,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// In the first response: the storage knows the flag of a send that must not be refused for overload.
+	KnowsUnrefusable bool `protobuf:"varint,6,opt,name=knows_unrefusable,json=knowsUnrefusable,proto3" json:"knows_unrefusable,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SendGroupsResponse) Reset() {
@@ -150,20 +152,28 @@ func (x *SendGroupsResponse) GetContinuesOnLane() bool {
 	return false
 }
 
+func (x *SendGroupsResponse) GetKnowsUnrefusable() bool {
+	if x != nil {
+		return x.KnowsUnrefusable
+	}
+	return false
+}
+
 var File_tandem_storage_v1_send_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_send_service_proto_rawDesc = "" +
 	"\n" +
 	"$tandem/storage/v1/send_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\")\n" +
 	"\x11SendGroupsRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\fR\x05group\"\xbf\x01\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\"\xec\x01\n" +
 	"\x12SendGroupsResponse\x12\x1a\n" +
 	"\boutcomes\x18\x01 \x01(\fR\boutcomes\x12&\n" +
 	"\x0fmax_group_bytes\x18\x02 \x01(\x03R\rmaxGroupBytes\x12\x18\n" +
 	"\aclosing\x18\x03 \x01(\bR\aclosing\x12\x1f\n" +
 	"\vlane_ticket\x18\x04 \x01(\fR\n" +
 	"laneTicket\x12*\n" +
-	"\x11continues_on_lane\x18\x05 \x01(\bR\x0fcontinuesOnLane2v\n" +
+	"\x11continues_on_lane\x18\x05 \x01(\bR\x0fcontinuesOnLane\x12+\n" +
+	"\x11knows_unrefusable\x18\x06 \x01(\bR\x10knowsUnrefusable2v\n" +
 	"\vSendService\x12g\n" +
 	"\n" +
 	"SendGroups\x12$.tandem.storage.v1.SendGroupsRequest\x1a%.tandem.storage.v1.SendGroupsResponse\"\b\x92\xf5\x18\x04node(\x010\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"

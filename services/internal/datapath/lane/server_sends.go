@@ -36,7 +36,9 @@ func (s *Server) OfferSends(
 			s.revoke(g)
 		}
 	})
-	err := stream.Send(&storagev1.SendGroupsResponse{MaxGroupBytes: int64(maxGroup), LaneTicket: g.ticket[:]})
+	err := stream.Send(&storagev1.SendGroupsResponse{
+		MaxGroupBytes: int64(maxGroup), LaneTicket: g.ticket[:], KnowsUnrefusable: true,
+	})
 	return &Sends{stream: stream, server: s, grant: g, maxGroup: maxGroup}, err
 }
 

@@ -33,10 +33,10 @@ const requestOverhead = 6
 // runOverStream carries the groups on a call of SendGroups, which may move to a lane. It returns why that has ended.
 func (l *storageLink) runOverStream(ctx context.Context, storages client.Carrier) error {
 	shortcut := new(lane.Shortcut)
-	stream, maxSize, err := openSendGroupsStream(ctx, storages, l.addr, shortcut)
+	stream, first, err := openSendGroupsStream(ctx, storages, l.addr, shortcut)
 	switch class := errdefs.ClassOf(err); {
 	case err == nil:
-		go l.sendGroups(stream, shortcut, maxSize)
+		go l.sendGroups(stream, shortcut, first)
 		err = l.receiveOutcomes(stream)
 	// The storage is older, or does not take this proxy for a node. Its put methods then decide on each send.
 	case class == errdefs.Unimplemented, class == errdefs.PermissionDenied, class == errdefs.Unauthenticated:
@@ -48,31 +48,36 @@ func (l *storageLink) runOverStream(ctx context.Context, storages client.Carrier
 	return err
 }
 
-// openSendGroupsStream returns when the storage has said how large a request may be.
+// openSendGroupsStream also returns the first response, in which the storage says what it takes.
 func openSendGroupsStream(
 	ctx context.Context, storages client.Carrier, addr string, shortcut *lane.Shortcut,
-) (sendGroupsStream, int, error) {
+) (sendGroupsStream, *storagev1.SendGroupsResponse, error) {
 	conn, err := storages.Connection(addr)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	// The size of an answer follows from the sends, and the storage bounds those.
 	stream, err := storagev1.NewSendServiceClient(conn).SendGroups(ctx, shortcut,
 		grpc.MaxCallSendMsgSize(math.MaxInt32), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	first, err := stream.Recv()
-	return stream, int(first.GetMaxGroupBytes()), err
+	return stream, first, err
 }
 
 // sendGroups writes to the stream until the link is closed. The reader of the stream learns of any failure.
-func (l *storageLink) sendGroups(stream sendGroupsStream, shortcut *lane.Shortcut, maxSize int) {
+func (l *storageLink) sendGroups(stream sendGroupsStream, shortcut *lane.Shortcut, first *storagev1.SendGroupsResponse) {
 	var buffer *[]byte // The link's lock carrying guards it.
 	encode := func(group []*sendgroup.Send, size int) []byte {
+		if !first.GetKnowsUnrefusable() { // Such a storage refuses no send for overload.
+			for _, s := range group {
+				s.Unrefusable = false
+			}
+		}
 		buffer = mem.DefaultBufferPool().Get(size)
 		*buffer = sendgroup.AppendGroup((*buffer)[:0], group, time.Now())
-		return l.refuseIfTooLarge(group, *buffer, maxSize)
+		return l.refuseIfTooLarge(group, *buffer, int(first.GetMaxGroupBytes()))
 	}
 	takeAndEncode := func() []byte { return encode(l.takeSendGroup(nil)) }
 	l.carryAtOnce.Store(new(func() bool {

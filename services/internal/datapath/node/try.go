@@ -67,6 +67,7 @@ func (t *Try) prepare(ctx context.Context, p *Put) {
 	t.ctx, t.orderTicket, t.estimatedBytes = ctx, p.OrderTicket, p.estimatedBytes()
 	t.send = sendgroup.Send{Messages: p.Messages, IsBatch: p.IsBatch(), QueueID: p.QueueID, PutID: p.putID}
 	t.send.Deadline, _ = ctx.Deadline()
+	t.send.Unrefusable = p.Unrefusable
 	if p.mayBeStored {
 		t.send.FirstTryAtMillis, t.send.AgeMillis = p.firstTryAt.UnixMilli(), time.Since(p.firstTryAt).Milliseconds()
 	}

@@ -33,7 +33,8 @@ func exampleGroup() []*Send {
 			Messages: []Message{message},
 		},
 		{
-			Number: 4, IsBatch: true, PutID: 6, FirstTryAtMillis: 8, AgeMillis: 1, Deadline: someTime, Came: someTime,
+			Number: 4, IsBatch: true, Unrefusable: true,
+			PutID: 6, FirstTryAtMillis: 8, AgeMillis: 1, Deadline: someTime, Came: someTime,
 			TraceParent: "parent", Messages: []Message{other, other},
 		},
 	}

@@ -41,7 +41,9 @@ type Send struct {
 	// Messages is not empty. All have the topic and the born host of the first.
 	Messages []Message
 	IsBatch  bool
-	QueueID  int32
+	// Unrefusable says that the sender would not learn of ErrNoRoom. The send is stored when its wait for room is over.
+	Unrefusable bool
+	QueueID     int32
 	// PutID is the same in all tries. It belongs to the first message, and the others count on from it. It is 0 if the
 	// put has no id.
 	PutID uint64

@@ -16,6 +16,9 @@ const (
 	maxTimeLeft = time.Hour
 )
 
+// The flags of a send.
+const flagBatch, flagUnrefusable = 1, 2
+
 // AppendGroup appends the encoding of a group. Each deadline becomes the time that is left, as clocks differ.
 func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	count := 0
@@ -25,8 +28,8 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	b = appendVarints(b, int64(count))
 	for _, s := range group {
 		left := min(max(s.Deadline.Sub(now), 0), maxTimeLeft)
-		b = appendVarints(b, int64(s.Number), int64(s.PredecessorNumber), boolToInt(s.IsBatch), int64(s.QueueID),
-			int64(s.PutID),
+		flags := boolToInt(s.IsBatch)*flagBatch | boolToInt(s.Unrefusable)*flagUnrefusable
+		b = appendVarints(b, int64(s.Number), int64(s.PredecessorNumber), flags, int64(s.QueueID), int64(s.PutID),
 			s.FirstTryAtMillis, s.AgeMillis, left.Milliseconds())
 		var room [18]byte
 		host, _ := s.Messages[0].BornHost.AppendBinary(room[:0]) // It never fails.
@@ -102,7 +105,8 @@ func (d *Decoder) Release() {
 func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Send) {
 	s.Number = uint64(r.varintInRange("number", int64(d.lastSendNumber)+1, math.MaxInt64-1))
 	s.PredecessorNumber, d.lastSendNumber = uint64(r.varintInRange("after", 0, int64(s.Number)-1)), s.Number
-	s.IsBatch, s.QueueID = r.varintInRange("batch", 0, 1) == 1, r.int32("queue_id")
+	flags := r.varintInRange("batch", 0, flagBatch|flagUnrefusable)
+	s.IsBatch, s.Unrefusable, s.QueueID = flags&flagBatch != 0, flags&flagUnrefusable != 0, r.int32("queue_id")
 	s.PutID = uint64(r.varintInRange("put_id", 0, record.MaxPutID-int64(len(free))))
 	s.FirstTryAtMillis, s.AgeMillis = r.varintInRange("first_try", 0, math.MaxInt64), r.int64("age")
 	if s.FirstTryAtMillis != 0 && s.PutID == 0 {

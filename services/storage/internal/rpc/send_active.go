@@ -32,6 +32,7 @@ func (s *Sends) activate(
 	a.Context, a.IsBatch = ctx, send.IsBatch
 	a.Wait = store.Wait{
 		Acks: -1, Deadline: send.Deadline, Came: send.Came, NonBlocking: true, AwaitSlaves: s.o.AutoFailover,
+		Unrefusable: send.Unrefusable,
 	}
 	method := s.put
 	if send.IsBatch {

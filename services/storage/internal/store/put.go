@@ -54,6 +54,8 @@ type Wait struct {
 	Deadline time.Time
 	// Came gives the put its place among those that wait for room. If it is zero, the put has come just now.
 	Came time.Time
+	// Unrefusable has the put appended, and not refused, if it finds no room in its time.
+	Unrefusable bool
 	// Early learns that the messages are in the log, if the put then waits; it may be nil.
 	Early interface{ Appended() }
 	// NonBlocking refuses a put with ErrWouldWait if its append would wait for anything but the disk or for room.

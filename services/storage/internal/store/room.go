@@ -57,7 +57,7 @@ func (g *putGroup) appendWhenRoom(entries []entry) {
 				return
 			}
 		}
-		if first.inProgress && !e.unflushed.isFree() {
+		if !e.unflushed.isFree() && slices.ContainsFunc(entries, isInProgress) {
 			p := e.unflushed.line.join(first.arrival())
 			defer e.unflushed.line.leave(p)
 			if !g.awaitRoom(e.unflushed, p, entries, flushDeadline) {
@@ -65,7 +65,7 @@ func (g *putGroup) appendWhenRoom(entries []entry) {
 			}
 		}
 	}
-	if from := slices.IndexFunc(entries, func(e entry) bool { return e.inProgress }); from >= 0 {
+	if from := slices.IndexFunc(entries, isInProgress); from >= 0 {
 		if err := g.appendInEpoch(entries[from:]); err != nil {
 			entries[from].fail(err)
 		}
@@ -79,6 +79,8 @@ func (e *entry) arrival() time.Time {
 	}
 	return e.Wait.Came
 }
+
+func isInProgress(e entry) bool { return e.inProgress }
 
 func needsSlaves(e entry) bool { return e.inProgress && e.Pending.acks > 0 }
 
@@ -100,10 +102,12 @@ func (g *putGroup) awaitRoom(b *backlog, p *place, entries []entry, deadlineOf d
 		}
 	}
 	state, err := b.awaitRoom(soonest.Context, p, giveUpAt)
-	if errors.Is(err, context.DeadlineExceeded) {
+	switch {
+	case err == nil, soonest.Wait.Unrefusable && errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded):
 		b.refuse(soonest)
 		return false
-	} else if err != nil {
+	default:
 		soonest.fail(err)
 		return false
 	}
@@ -115,7 +119,8 @@ func (g *putGroup) awaitRoom(b *backlog, p *place, entries []entry, deadlineOf d
 			continue
 		}
 		deadline, afterAppend := deadlineOf(&e.Pending)
-		if need := state.drainTime(bytes + e.size); afterAppend && need > 0 && deadline.Sub(g.now) < need {
+		need := state.drainTime(bytes + e.size)
+		if afterAppend && need > 0 && deadline.Sub(g.now) < need && !e.Wait.Unrefusable {
 			b.refuse(e)
 			continue
 		}

@@ -160,6 +160,23 @@ func TestOnlyPutsThatWaitForSlavesWaitForTheirRoom(t *testing.T) {
 	}
 }
 
+func TestAnUnrefusablePutIsStoredWhenItsTimeIsOver(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		r := newRig(t, store.Options{SyncMaster: true}, newSlaves(1))
+		for !r.IsCrowded() {
+			_, err := r.Begin(t.Context(), &store.Message{Topic: "T", Body: largeBody}, byStore)
+			testkit.Must(t, err)
+		}
+		for _, unrefusable := range []bool{false, true} {
+			w, end := store.Wait{Acks: -1, Deadline: time.Now().Add(sendTime), Unrefusable: unrefusable}, r.log.End()
+			_, err := r.Put(t.Context(), &store.Message{Topic: "T", Body: largeBody}, w)
+			if errors.Is(err, store.ErrNoRoom) == unrefusable || r.log.End() > end != unrefusable {
+				t.Errorf("unrefusable: %v; the error is %v, and the log has grown by %d", unrefusable, err, r.log.End()-end)
+			}
+		}
+	})
+}
+
 func TestAWaitForRoomEndsWithTheEpoch(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		r, began := newRig(t, store.Options{SyncMaster: true}, newSlaves(1)), time.Now()
