@@ -169,8 +169,9 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 	if !cost.proxy || cost.how != fallsSilent { // The load is over before a client leaves a silent proxy.
 		e.report(o.Check()...)
 	}
-	namesLimit := strings.Contains(status, "refuses some sends") && strings.Contains(status, p.limit)
-	if p.meanwhile.name == "" && !namesLimit {
+	// All nodes have the same slow disks, so a slave's disk can be the limit as well as the master's.
+	namesLimit := strings.Contains(status, p.limit) || p.limit == diskLimit && strings.Contains(status, "slaves are slow")
+	if p.meanwhile.name == "" && (!namesLimit || !strings.Contains(status, "refuses some sends")) {
 		e.reportf(judge.StatusWrong, "the %s has been full for %v, and the status says: %s", p.limit, overloadTime, status)
 	}
 	return cost
