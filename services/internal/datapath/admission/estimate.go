@@ -5,8 +5,9 @@ import "time"
 const (
 	// period is the shortest time over which a rate is measured.
 	period = 250 * time.Millisecond
-	// longWait is the length of a queue, as time at its rate, that no pipeline over a long link explains.
-	longWait = 3 * period
+	// longWait is the length of a queue, as time at its rate, that no pipeline over a long link explains. A stage
+	// with a short target has no such pipeline, and its queue is long at longTargets times that target.
+	longWait, longTargets = 3 * period, 4
 	// longPause is a time without progress that is taken for a standstill, unless the stage is always that slow.
 	longPause = time.Second
 	// speedUp is the growth of the rate from one period to the next at which a stage still gathers speed, as TCP does
@@ -30,6 +31,8 @@ const (
 // observation is what a queue has seen in one period. Work is counted in the queue's unit.
 type observation struct {
 	took time.Duration
+	// target is the queue's target.
+	target time.Duration
 	// before and after are the work that was under way when the period began and ended, or 0 up to the queue's floor.
 	before, after int64
 	// done was carried out in time. lost was refused, or has run out of time.
@@ -79,7 +82,7 @@ func (e estimate) after(o observation) estimate {
 	case paused:
 		return e
 	case !e.isKnown():
-		if waiting == 0 || !o.heldBack && waiting <= rate*longWait.Seconds() {
+		if waiting == 0 || !o.heldBack && waiting <= rate*min(longWait, longTargets*o.target).Seconds() {
 			return unknown
 		}
 		return e.learning(o, faster)

@@ -221,7 +221,7 @@ func (q *Queue) endPeriodIfDue() {
 
 // beginPeriod needs the lock.
 func (q *Queue) beginPeriod(now time.Time) {
-	q.began, q.present = now, observation{done: q.done.Load()}
+	q.began, q.present = now, observation{target: q.target, done: q.done.Load()}
 	if underWay := q.underWay(); underWay > q.floor {
 		q.present.before = underWay
 	}

@@ -25,7 +25,9 @@ const (
 	// connections always leave some to a light one.
 	heldPerFreeByte = 8
 	// A call that waits has a goroutine, which costs CPU itself. So an overloaded proxy keeps few of them waiting.
-	minWaitingCalls, waitingCallsTime = 128, 100 * time.Millisecond
+	minWaitingCalls, waitingCallsTime = 64, 25 * time.Millisecond
+	// maxCallsTime bounds a queue that goes on growing. With more goroutines, the process would get ever less done.
+	maxCallsTime = 500 * time.Millisecond
 )
 
 // errBusy has no details, as gRPC would encode them for each refusal.
@@ -68,12 +70,14 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	if !g.waiting.IsBusy() {
 		return ctx, nil
 	}
+	g.waiting.Progressed() // The processor never stands still, even if new calls leave it no time for their handlers.
 	now := time.Now()
 	r := admission.Request{Sender: c, Work: 1, TimeLeft: time.Hour}
 	if deadline, bounded := ctx.Deadline(); bounded {
 		r.TimeLeft = deadline.Sub(now) * 3 / 5 // The rest is for storing the send.
 	}
-	if g.waiting.Judge(r) == admission.Refuse {
+	startBy := now.Add(r.TimeLeft * 5 / 4)
+	if r.TimeLeft = min(r.TimeLeft, maxCallsTime); g.waiting.Judge(r) == admission.Refuse {
 		g.waiting.Refused(1)
 		g.countRefusal(now)
 		return ctx, errBusy
@@ -82,7 +86,7 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	// drop it without a word, and then only its context ends.
 	call := g.begin(c)
 	call.claim = context.AfterFunc(ctx, func() { call.end(ctx) })
-	if call.startBy = now.Add(r.TimeLeft * 5 / 4); g.isRefusing(now) { // The few admitted calls cannot crowd the scheduler.
+	if call.startBy = startBy; g.isRefusing(now) { // The few admitted calls cannot crowd the scheduler.
 		return grpcx.WithoutPacing(context.WithValue(ctx, sendCallKey{}, call)), nil
 	}
 	return context.WithValue(ctx, sendCallKey{}, call), nil
