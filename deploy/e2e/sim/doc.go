@@ -147,8 +147,8 @@
 //     that its step explains, 0.8 of the capacity must be confirmed within the clients' 3 s, or 0.5 with a step
 //     (`collapse`). The light producers must have 98 % of their sends confirmed (`crowded-out`), and the consumer must
 //     get each message within 3 s (`client-stalls`). From 3 s after the end no send may fail (`no-recovery`). In a far
-//     run, these last two times grow like the 3 s of `noticed`. Without a step, the status must name the link or the
-//     disk (`status-wrong`).
+//     run, these last two times grow like the 3 s of `noticed`. Without a step, the status must name the link,
+//     the disk or slow slaves (`status-wrong`).
 //   - `bursts`: Twice they offer two seconds' work within 0.2 s, and by seed the master hands over meanwhile. No send
 //     may be refused as busy (`needless-refusal`). Without a handover, none may fail (`noticed`).
 //

@@ -124,7 +124,7 @@ func (s *lagScan) possibleRetryReaders(
 func (s *lagScan) retryTopics(ctx context.Context, tables *config.Client, last topicReader) ([]string, error) {
 	prefix := rocketmq.RetryPrefix + s.filter.Group
 	start, _ := max(s.after, s.first).split()
-	// The readers of the topic "a" follow those of "a1", as a digit sorts before "@".
+	// The readers of the topic "a" follow the readers of "a1", as a digit sorts before "@".
 	earlier := make([]string, len(start)+1)
 	var calls errgroup.Group
 	for end := len(prefix); end <= len(start) && strings.HasPrefix(start, prefix); end++ {

@@ -20,7 +20,7 @@ func (l *slowLog) send(size int) time.Duration {
 	return time.Since(began)
 }
 
-// countZeros returns the bytes that are written by single writes from now on, as those of the zeros are.
+// countZeros returns the bytes that are written by single writes from now on, as the zeros are.
 func (l *slowLog) countZeros() *atomic.Int64 {
 	zeros := new(atomic.Int64)
 	l.mem.SetHook(func(op memfs.Op) memfs.Action {

@@ -49,7 +49,7 @@ func (s *session) distrustOldIdleTimes(found foundSnapshots, missedGeneration bo
 	}
 }
 
-// GroupActivity says when a group was last used. It returns false if this node does not know that of any group.
+// GroupActivity says when a group was last used. It returns false if this node knows no such times.
 func (c *Coordinator) GroupActivity(name string) (_ groupmeta.Activity, known bool) {
 	ld, isLeader := c.currentSessionOwner().(*leader)
 	if !isLeader {

@@ -39,7 +39,7 @@ func (s *Service) WatchRetentionLosses(ctx context.Context, log *slog.Logger) er
 	return nil
 }
 
-// checkLosses has the coordinator count and log the losses of the groups in use, and logs those of the idle groups.
+// checkLosses has the coordinator count and log the losses of the groups in use, and logs the losses of idle groups.
 func (s *Service) checkLosses(ctx context.Context, w *lossWatch, firstOffset int64, log *slog.Logger) {
 	withIdle := firstOffset != w.seenForIdle && time.Since(w.idleCheckedAt) >= idleCheckInterval
 	if firstOffset == w.seenForUsed && !withIdle {

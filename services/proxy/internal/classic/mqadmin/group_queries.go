@@ -121,7 +121,7 @@ func fetchTimeSpans(ctx context.Context, b *broker, group string, t *config.Topi
 	if err != nil {
 		return nil, err
 	}
-	const times = 4 // They are those of the first, the last, the last consumed and the next message.
+	const times = 4 // The first, the last, the last consumed and the next message each have one.
 	var rows []queueProgress
 	for _, lag := range lags {
 		at, held := b.MessageQueue(t.GetName(), lag.GetQueueId()), bounds[lag.GetQueueId()]
