@@ -37,10 +37,11 @@ var (
 	// ErrGroupUnclear: the addresses do not show which group an order is meant for. Nothing was changed.
 	ErrGroupUnclear = group.ErrGroupUnclear
 	// ErrGenerationChanged ends a Tail: the group was recovered, and entries that were read may be others now.
+	// A Tail with a Position also ends with it at another ledger than the one that the position names.
 	// `shared`, if it is given, is the last index that is known to be unchanged.
 	ErrGenerationChanged = errdefs.New(errdefs.FailedPrecondition, "GENERATION_CHANGED",
 		"the group was recovered, and entries that were read may be gone or replaced").
-		WithRemedy("compare what was made of them with the log, then follow it anew")
+		WithRemedy("discard what was made of them and build it anew from the log, or compare it with the log")
 	// ErrOldRelease: the node does not know the call. Nothing was changed.
 	ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "the node runs a release without this call").
 			WithRemedy("upgrade all members first")

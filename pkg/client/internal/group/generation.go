@@ -57,6 +57,22 @@ func (g *Generations) check(got *ledgerv1.Generation) error {
 	return nil
 }
 
+// NoteGenerations asks all known addresses for their generation, and notes those of the group with this id.
+func (s Set) NoteGenerations(ctx context.Context, id uint64) {
+	if own := s.ID(); own != 0 && own != id {
+		return
+	}
+	var all sync.WaitGroup
+	for _, addr := range s.Known() {
+		all.Go(func() {
+			if r := s.AskMember(ctx, addr); r.Err == nil && r.Status.GetGroupId() == id {
+				_ = s.Generations.check(r.Status.GetGeneration()) // An old generation is refused when its node is used.
+			}
+		})
+	}
+	all.Wait()
+}
+
 // judge is check for the outcome of a call. Of errors it looks at those that say something about the log.
 func (g *Generations) judge(reply any, err error) error {
 	if err == nil {
