@@ -55,6 +55,8 @@ type Limits struct {
 type Ledger struct {
 	ledgerv1.UnimplementedLedgerServiceServer
 
+	currency currency
+
 	appends Appender
 	reads   Reader
 	log     Log

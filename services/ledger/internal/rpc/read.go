@@ -83,7 +83,8 @@ func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServ
 	if err != nil {
 		return s.fail(err)
 	}
-	if r.to, err = s.readable(ctx, req.GetConsistency()); err != nil {
+	began := time.Now()
+	if r.to, err = s.tailable(ctx, req.GetConsistency()); err != nil {
 		return s.fail(err)
 	}
 	if r.next == raft.NoIndex {
@@ -102,7 +103,7 @@ func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServ
 			}
 			r.out = nil
 		}
-		if err := s.await(ctx, r.next); err != nil {
+		if err := s.await(ctx, r.next, began); err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -112,13 +113,32 @@ func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServ
 	}
 }
 
-// await waits until an entry is committed. It gives up on a node that was removed, or has known no leader for longer
-// than an election takes: the group may go on without it, and the reader should ask another member.
-func (s *Ledger) await(ctx context.Context, index raft.Index) error {
-	const looks = 4
+// tailable is readable for a tail, which waits no longer for a node that is behind at its beginning than later.
+func (s *Ledger) tailable(ctx context.Context, c ledgerv1.Consistency) (raft.Index, error) {
+	patient, cancel := context.WithTimeout(ctx, s.patience())
+	defer cancel()
+	index, err := s.readable(patient, c)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		err = node.ErrReadLost
+	}
+	return index, err
+}
+
+// await waits until an entry is committed, for a tail that has begun at the given time. It gives up on a node that was
+// removed, is behind, or has known no leader for longer than an election takes: the group may go on without it, and
+// the reader should ask another member.
+func (s *Ledger) await(ctx context.Context, index raft.Index, began time.Time) error {
 	mark := s.reads.Committed()
-	for leaderless := 0; leaderless < looks; {
-		err := mark.WaitUntil(ctx, int64(index), time.Now().Add(s.limits.Leaderless/looks))
+	look := min(s.limits.Leaderless/4, probeEvery/2)
+	for leaderless := time.Duration(0); leaderless < s.limits.Leaderless; {
+		now := time.Now()
+		if s.behind(now) && now.Sub(began) >= leastStay {
+			if s.reads.Soft().Leader == "" {
+				break
+			}
+			return errBehind
+		}
+		err := mark.WaitUntil(ctx, int64(index), now.Add(look))
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
@@ -126,7 +146,7 @@ func (s *Ledger) await(ctx context.Context, index raft.Index) error {
 		case soft.Removed:
 			return errRemoved
 		case soft.Leader == "":
-			leaderless++
+			leaderless += look
 		default:
 			leaderless = 0
 		}
