@@ -18,13 +18,14 @@ import (
 // Errors as the real ledger gives them.
 var (
 	errNotLeader    = errdefs.New(errdefs.FailedPrecondition, "NOT_LEADER", "this node does not lead the group")
+	errNoLeader     = errdefs.New(errdefs.Unavailable, "NO_LEADER", "no leader is known")
 	errNotCommitted = errdefs.New(errdefs.OutOfRange, "INDEX_NOT_COMMITTED", "no entry of this index is committed")
 	errWindowPassed = errdefs.New(errdefs.FailedPrecondition, "IDEMPOTENCE_WINDOW_PASSED", "the entry may be stored already")
 )
 
 // Limits of a fake node.
 const (
-	ledgerMaxBody  = 64 << 10
+	ledgerMaxBody  = 4<<20 - 76 // as on a real node with default settings
 	ledgerMaxBatch = 64
 	ledgerWindow   = 1 << 20
 )
@@ -38,6 +39,7 @@ type Ledger struct {
 	mu      sync.Mutex
 	leader  int // index of the leading node, -1: none
 	term    int64
+	opens   bool // each term begins with a no-op
 	window  int64
 	share   int32
 	entries []*ledgerv1.LedgerEntry
@@ -63,7 +65,8 @@ type LedgerNode struct {
 	server *fake.Server
 }
 
-// StartLedger starts a group of n nodes, n0 leading in term 1, that stops at the end of the test. Its log is empty.
+// StartLedger starts a group of n nodes, n0 leading in term 1, that stops at the end of the test. Its log is empty;
+// see OpenTerms.
 func StartLedger(tb testing.TB, n int) *Ledger {
 	tb.Helper()
 	g := &Ledger{term: 1, window: ledgerWindow, changed: make(chan struct{})}
@@ -89,8 +92,35 @@ func (g *Ledger) Addrs() []string {
 func (g *Ledger) Lead(node int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.elect(node)
+}
+
+// elect begins the next term. mu is held.
+func (g *Ledger) elect(node int) {
 	g.leader = node
 	g.term++
+	if g.opens && node >= 0 {
+		g.add(&ledgerv1.LedgerEntry{NoOp: true})
+	}
+}
+
+// OpenTerms has this leader and each later one begin its term with a no-op, as those of a real ledger do. A test of a
+// reader should call it first, because every reader must skip such entries.
+func (g *Ledger) OpenTerms() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.opens = true
+	g.add(&ledgerv1.LedgerEntry{NoOp: true})
+}
+
+// readable refuses a linearizable read while no node leads.
+func (g *Ledger) readable(how ledgerv1.Consistency) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.leader < 0 && how != ledgerv1.Consistency_CONSISTENCY_LOCAL {
+		return errNoLeader
+	}
+	return nil
 }
 
 // SetWindow makes the group remember the keys of its last n entries; they are very many otherwise.

@@ -96,6 +96,9 @@ func (n *LedgerNode) AppendStream(stream grpc.BidiStreamingServer[ledgerv1.Appen
 
 // Get implements LedgerService.
 func (n *LedgerNode) Get(_ context.Context, req *ledgerv1.GetRequest) (*ledgerv1.GetResponse, error) {
+	if err := n.group.readable(req.GetConsistency()); err != nil {
+		return nil, err
+	}
 	all := n.group.Entries()
 	switch i := req.GetIndex(); {
 	case i < 0:
@@ -110,6 +113,9 @@ func (n *LedgerNode) Get(_ context.Context, req *ledgerv1.GetRequest) (*ledgerv1
 
 // GetRange implements LedgerService.
 func (n *LedgerNode) GetRange(_ context.Context, req *ledgerv1.GetRangeRequest) (*ledgerv1.GetRangeResponse, error) {
+	if err := n.group.readable(req.GetConsistency()); err != nil {
+		return nil, err
+	}
 	all := n.group.Entries()
 	most := cmp.Or(int64(req.GetMaxEntries()), 1024)
 	if req.GetIndex() < 0 {
@@ -135,6 +141,9 @@ func (n *LedgerNode) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreaming
 		if err := onTail(n); err != nil {
 			return err
 		}
+	}
+	if err := n.group.readable(req.GetConsistency()); err != nil {
+		return err
 	}
 	next := req.GetIndex()
 	if next < 0 {
@@ -163,7 +172,10 @@ func (n *LedgerNode) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreaming
 }
 
 // GetBounds implements LedgerService.
-func (n *LedgerNode) GetBounds(context.Context, *ledgerv1.GetBoundsRequest) (*ledgerv1.GetBoundsResponse, error) {
+func (n *LedgerNode) GetBounds(_ context.Context, req *ledgerv1.GetBoundsRequest) (*ledgerv1.GetBoundsResponse, error) {
+	if err := n.group.readable(req.GetConsistency()); err != nil {
+		return nil, err
+	}
 	b := n.bounds()
 	b.FirstIndex = n.group.floor.Load()
 	return b, nil
@@ -274,8 +286,7 @@ func (n *LedgerNode) TransferLeadership(_ context.Context, req *ledgerv1.Transfe
 	}
 	for i, m := range g.Nodes {
 		if m != n && (req.GetTarget() == "" || req.GetTarget() == m.ID) {
-			g.leader = i
-			g.term++
+			g.elect(i)
 			return &ledgerv1.TransferLeadershipResponse{Target: m.ID, Address: m.Addr(), Term: g.term - 1}, nil
 		}
 	}

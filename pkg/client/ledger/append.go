@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -69,9 +70,12 @@ func (c *Client) Appender(o AppenderOptions) *Appender {
 	return a
 }
 
+// idSize is the length of a client's id in bytes.
+const idSize = 16
+
 // newID returns a random id of a client.
 func newID() []byte {
-	id := make([]byte, 16)
+	id := make([]byte, idSize)
 	_, _ = rand.Read(id) // never fails; crypto/rand ends the process instead
 	return id
 }
@@ -100,6 +104,12 @@ func (a *Appender) append(ctx context.Context, body []byte) (*Result, error) {
 			}
 		}
 	}
+	return t.alone(ctx, body)
+}
+
+// alone appends one entry in a call by itself.
+func (t *try) alone(ctx context.Context, body []byte) (*Result, error) {
+	a := t.a
 	var result *Result
 	t.f = func(ctx context.Context, n *group.Node, key *ledgerv1.IdempotenceKey, opt grpc.CallOption) (int64, error) {
 		resp, err := n.Ledger.Append(ctx, &ledgerv1.AppendRequest{
@@ -117,12 +127,16 @@ func (a *Appender) append(ctx context.Context, body []byte) (*Result, error) {
 // AppendBatch appends entries in one call and returns when all are committed. After ErrAppendUnknown a first part of them may
 // stand, and the rest not.
 func (a *Appender) AppendBatch(ctx context.Context, bodies [][]byte) (*BatchResult, error) {
+	return (&try{a: a, began: time.Now()}).batch(ctx, bodies)
+}
+
+func (t *try) batch(ctx context.Context, bodies [][]byte) (*BatchResult, error) {
+	a := t.a
 	if len(bodies) == 0 {
 		return nil, errdefs.Invalid("bodies", "is empty")
 	}
 	ctx, span := a.c.tracer.Start(ctx, "append", spanOptions(len(bodies))...)
 	var result *BatchResult
-	t := &try{a: a, began: time.Now()}
 	t.f = func(ctx context.Context, n *group.Node, key *ledgerv1.IdempotenceKey, opt grpc.CallOption) (int64, error) {
 		resp, err := n.Ledger.AppendBatch(ctx, &ledgerv1.AppendBatchRequest{
 			Bodies: bodies, Channel: a.o.Channel, Key: key, GroupId: a.c.nodes.ID(),
@@ -144,14 +158,15 @@ func (a *Appender) AppendBatch(ctx context.Context, bodies [][]byte) (*BatchResu
 // call is one try at a node; it returns the reported commit index.
 type call func(context.Context, *group.Node, *ledgerv1.IdempotenceKey, grpc.CallOption) (int64, error)
 
-// spanOptions returns the options for the span of an append of n entries.
-func spanOptions(n int) []trace.SpanStartOption {
-	return []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindProducer), trace.WithAttributes(
-		attribute.String("messaging.system", "tandem"), attribute.String("messaging.operation.name", "append"),
-		attribute.String("messaging.operation.type", "send"), attribute.Int("messaging.batch.message_count", n))}
-}
+// single has the options for the span of an append of one entry.
+var single = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindProducer), trace.WithAttributes(
+	attribute.String("messaging.system", "tandem"), attribute.String("messaging.operation.name", "append"),
+	attribute.String("messaging.operation.type", "send"))}
 
-var single = spanOptions(1)
+// spanOptions returns the options for the span of a batch of n entries.
+func spanOptions(n int) []trace.SpanStartOption {
+	return append(slices.Clip(single), trace.WithAttributes(attribute.Int("messaging.batch.message_count", n)))
+}
 
 // try is an append on its way.
 type try struct {
@@ -160,8 +175,12 @@ type try struct {
 	began time.Time
 	key   *ledgerv1.IdempotenceKey // nil: none, or none yet
 	maybe bool                     // an earlier try may have come through
-	fresh bool                     // the key's index has been renewed
+	fresh bool                     // the key's index has been refused once
 	last  error                    // how a try ended that was made before do; nil: there was none
+
+	given   bool   // the key is the caller's, so its index must stay
+	groupID uint64 // of the ledger that a given key was made for; 0: any
+	failed  bool   // the last try has failed, and not for too much load
 }
 
 // do carries an append out at the leader, found again as often as the options allow.
@@ -175,7 +194,7 @@ func (t *try) do(ctx context.Context, bodies [][]byte) error {
 	if err != nil {
 		return err
 	}
-	t.a.c.learn(bounds.GetCommittedIndex())
+	t.a.c.raise(bounds.GetCommittedIndex())
 	for i, b := range bodies {
 		if err := checkBody(b, bounds); err != nil {
 			if len(bodies) > 1 {
@@ -189,6 +208,9 @@ func (t *try) do(ctx context.Context, bodies [][]byte) error {
 		return err
 	}
 	defer t.a.c.window.Release(taken)
+	if t.given {
+		return t.runGiven(ctx)
+	}
 	if t.a.id != nil && t.key == nil {
 		n := uint64(len(bodies))
 		t.key = &ledgerv1.IdempotenceKey{ClientId: t.a.id, Sequence: t.a.last.Add(n) - n + 1, AfterIndex: t.a.c.committed.Load()}
@@ -211,6 +233,7 @@ func (t *try) run(ctx context.Context) error {
 			t.a.c.nodes.Moved(n.Addr)
 			return nil
 		}
+		t.failed = errdefs.ClassOf(err) != errdefs.ResourceExhausted
 		t.maybe = t.maybe || v == attempt.Unknown
 		if v == attempt.NotStored || v == attempt.Unknown && t.key == nil {
 			break
@@ -225,6 +248,15 @@ func (t *try) run(ctx context.Context) error {
 
 // once tries it at a node, and says what a failure means.
 func (t *try) once(ctx context.Context, n *group.Node) (attempt.Verdict, error) {
+	// After a failure the index may be from a node that is behind.
+	if t.mayRenew() && (t.failed || t.a.c.stale()) {
+		if err := t.a.c.renew(ctx, n); err != nil {
+			return attempt.TryAgain, err
+		}
+	}
+	if t.mayRenew() {
+		t.key.AfterIndex = t.a.c.committed.Load()
+	}
 	one, cancel := ctx, context.CancelFunc(func() {})
 	if t.key != nil {
 		one, cancel = context.WithTimeout(ctx, t.a.c.o.TryTimeout)
@@ -241,16 +273,14 @@ func (t *try) once(ctx context.Context, n *group.Node) (attempt.Verdict, error) 
 	switch {
 	case v == attempt.NotStored && one.Err() != nil && ctx.Err() == nil: // the try's own time was up before it left
 		v = attempt.TryAgain
-	case t.key != nil && needsNewIndex(err) && !t.maybe && !t.fresh:
-		// Nothing was sent that could be stored: a later index is as true.
-		if _, askErr := t.a.c.ask(ctx, n); askErr != nil {
-			return v, err
-		}
-		t.key.AfterIndex, t.fresh = t.a.c.committed.Load(), true
-		v = attempt.TryAgain
+	case t.mayRenew() && needsNewIndex(err) && !t.fresh:
+		t.fresh, v = true, attempt.TryAgain
 	}
 	return v, err
 }
+
+// mayRenew reports whether nothing that could be stored was sent with the key, so that a later index is as true.
+func (t *try) mayRenew() bool { return t.key != nil && !t.given && !t.maybe }
 
 // ask asks a node for its bounds, and learns its commit index.
 func (c *Client) ask(ctx context.Context, n *group.Node) (*Bounds, error) {

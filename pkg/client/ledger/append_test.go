@@ -224,7 +224,7 @@ func TestAppendAfterALongPause(t *testing.T) {
 func TestAppendChecksBodies(t *testing.T) {
 	g := clienttest.StartLedger(t, 1)
 	a := dial(t, g, ledger.Options{}).Appender(ledger.AppenderOptions{})
-	for _, bodies := range [][][]byte{nil, {nil}, {make([]byte, 1<<17)}, {[]byte("x"), nil}} {
+	for _, bodies := range [][][]byte{nil, {nil}, {make([]byte, 4<<20)}, {[]byte("x"), nil}} {
 		if _, err := a.AppendBatch(t.Context(), bodies); errdefs.ClassOf(err) != errdefs.InvalidArgument || g.Nodes[0].Calls("AppendBatch") != 0 {
 			t.Errorf("%d bodies: %v", len(bodies), err)
 		}

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
@@ -83,10 +84,15 @@ type Options struct {
 type Client struct {
 	o      Options
 	nodes  group.Set
+	dialer *grpcx.Dialer
 	tracer trace.Tracer
 	window *semaphore.Weighted // of largeWindow bytes
 	// committed is the highest index that is known to be committed: what is sent from now on gets a higher index.
 	committed atomic.Int64
+	// reported is how long after dialed a node has last reported a commit index that was not behind.
+	reported atomic.Int64
+	dialed   time.Time
+	renewals singleflight.Group // by address
 	// bounds are as last reported; nil: no node was asked yet.
 	bounds atomic.Pointer[Bounds]
 
@@ -110,6 +116,7 @@ func Dial(o Options) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{o: o, tracer: o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client/ledger")}
+	c.dialer, c.dialed = dialer, time.Now()
 	c.window = semaphore.NewWeighted(largeWindow)
 	c.forget()
 	if c.nodes, err = group.New(o.Addresses, o.FixedAddresses, dialer, c.forget); err != nil {
@@ -127,12 +134,19 @@ func (c *Client) forget() {
 	c.committed.Store(-1)
 }
 
-// learn notes that an index is committed.
+// learn notes the commit index that a node has just reported.
 func (c *Client) learn(committed int64) {
+	if c.raise(committed) {
+		c.reported.Store(int64(time.Since(c.dialed)))
+	}
+}
+
+// raise notes that an index is committed, and reports whether no higher one is known.
+func (c *Client) raise(committed int64) bool {
 	for {
 		old := c.committed.Load()
 		if committed <= old || c.committed.CompareAndSwap(old, committed) {
-			return
+			return committed >= old
 		}
 	}
 }
@@ -171,6 +185,7 @@ func (c *Client) limits(ctx context.Context) (*Bounds, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.learn(b.GetCommittedIndex())
 	c.bounds.Store(b)
 	return b, nil
 }

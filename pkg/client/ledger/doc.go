@@ -2,7 +2,7 @@
 // group's nodes. Compared with DLedger's DLedgerClient, its Appender reports whether an entry is stored, and its reads return all
 // acknowledged entries.
 //
-//	c, err := ledger.Dial(ctx, ledger.Options{Addresses: []string{"10.0.0.1:20911", "10.0.0.2:20911", "10.0.0.3:20911"}})
+//	c, err := ledger.Dial(ledger.Options{Addresses: []string{"10.0.0.1:20911", "10.0.0.2:20911", "10.0.0.3:20911"}})
 //	defer c.Close()
 //	r, err := c.Appender(ledger.AppenderOptions{}).Append(ctx, []byte("hello"))
 //
@@ -19,6 +19,11 @@
 // An Appender has a random id and numbers its entries, as has a shared stream. The group remembers the ids and numbers of its last entries. So an append that is
 // sent again, to the same leader or the next one, is stored once, and by default every failure is retried until the deadline.
 // AppenderOptions.NoKey leaves the numbers out. Then only entries that are certainly not in the log are sent again.
+//
+// To repeat an append after ErrAppendUnknown, or after its own restart, a program gets a Key from NewKey, saves it, and
+// passes it to AppendWithKey or AppendBatchWithKey each time.
+//
+// A key names a recent commit index. So the first append after a pause asks for that index, which takes one round trip.
 //
 // # Many callers
 //
@@ -47,6 +52,9 @@
 // all addresses are asked. Reads go to the first address that answers, and after an error to the next. For a linearizable read the
 // node asks the leader for the commit index. Admin talks to exactly one node.
 //
+// A Tail leaves a member that is silent or lacks entries which another one has, after about 2 to 4 s. A Local read may
+// be arbitrarily old. Every reader must skip the entries whose NoOp is set.
+//
 // When the members of the group change, the client learns their addresses from the answers that it gets. One that makes
 // no call while all nodes that it knows are replaced cannot.
 //
@@ -66,9 +74,12 @@
 // its Generation. A client goes on with the newest that it has seen and never uses an older one again. An append
 // that was under way may end as ErrAppendUnknown, and a Tail with ErrGenerationChanged.
 //
+// A reader that saves state must save a Position with it, and pass it in TailOptions. Then Tail also reports a recovery
+// that happened while the reader was down, and a ledger that was bootstrapped anew. An index alone cannot show either.
+//
 // Entries and statuses are the generated types of tandem.ledger.v1: their comments say what each field means.
 //
 // What this package does not do: outside Run, Stream, a call of yours and gRPC itself, it starts goroutines only for
-// shared streams, which end a second after the last append. It keeps no id after an Appender or Sender has ended, so a
-// restarted program's appends are new ones.
+// shared streams, which end a second after the last append, and for the question before an append. It saves nothing, so
+// a restarted program's appends are new ones unless it has saved their keys.
 package ledger

@@ -15,6 +15,7 @@ import (
 // groupForExample replaces nodes that run somewhere.
 func groupForExample() (addrs []string, stop func()) {
 	g := clienttest.StartLedger(exampleTB{}, 3)
+	g.OpenTerms()
 	return g.Addrs(), func() {
 		for _, n := range g.Nodes {
 			n.Stop()
@@ -48,7 +49,7 @@ func Example() {
 	r, err := a.Append(ctx, []byte("first"))
 	switch {
 	case errors.Is(err, ledger.ErrAppendUnknown):
-		log.Print("it may be stored: look for it")
+		log.Print("it may be stored, now or later; AppendWithKey can repeat such an append")
 	case err != nil:
 		log.Print("not in the log: ", err)
 	}
@@ -70,19 +71,22 @@ func Example() {
 
 	// All of it, and whatever comes.
 	err = c.Tail(ctx, ledger.TailOptions{}, func(e *ledger.Entry) error {
+		if e.GetNoOp() { // The ledger writes entries of its own, such as one at the beginning of each term.
+			return nil
+		}
 		fmt.Println(e.GetIndex(), string(e.GetBody()))
-		if e.GetIndex() == 2 {
+		if e.GetIndex() == 3 {
 			return errSeen
 		}
 		return nil
 	})
 	fmt.Println(err)
 	// Output:
-	// committed at 0
-	// committed at 1 <nil>
+	// committed at 1
 	// committed at 2 <nil>
-	// 0 first
-	// 1 second
-	// 2 third
+	// committed at 3 <nil>
+	// 1 first
+	// 2 second
+	// 3 third
 	// seen enough
 }

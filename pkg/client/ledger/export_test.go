@@ -36,3 +36,6 @@ func Accompany(t *testing.T, c *Client, reachable ...string) {
 		l.Leave()
 	}
 }
+
+// Idle lets a client believe that no answer came for long.
+func Idle(c *Client) { c.reported.Add(-int64(time.Hour)) }

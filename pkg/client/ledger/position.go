@@ -83,7 +83,7 @@ func (t *tail) publish() {
 // checked reports whether the tail has a position that names a ledger.
 func (t *tail) checked() bool { return t.begun && t.o.Position != nil }
 
-// enter goes on in the log that an answer names, unless the tail has passed entries that are not known to be part of it.
+// enter goes on in the log that an answer names, unless the tail has passed entries that may not be part of it.
 func (t *tail) enter(groupID uint64, g *Generation) error {
 	if t.checked() && t.groupID != noGroupID && groupID != t.groupID {
 		if groupID == 0 {

@@ -108,9 +108,7 @@ func (c *Client) findOlder(ctx context.Context, from *group.Node, err error) err
 		switch {
 		case b == nil || b.GetCommittedIndex() < max(index, b.GetFirstIndex()):
 		case b.GetFirstIndex() <= index:
-			c.mu.Lock()
-			c.reader = max(0, slices.Index(c.nodes.Known(), others[i].Addr))
-			c.mu.Unlock()
+			c.turnTo(others[i])
 			return nil
 		case b.GetFirstIndex() < first:
 			first = b.GetFirstIndex()

@@ -79,7 +79,7 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node, 
 		if err == nil || !elsewhere(err) {
 			return err
 		}
-		c.turn(n)
+		c.turnFrom(ctx, n, err)
 		wrongServices++
 		if !nodes.IsWrongService(err) {
 			wrongServices = 0
@@ -123,6 +123,18 @@ func (c *Client) readNode() (*group.Node, error) {
 	addr := all[c.reader%len(all)]
 	c.mu.Unlock()
 	return c.nodes.Get(addr)
+}
+
+// turnFrom goes on to another node after a read has failed. After a node that has cost a whole try, that is the one
+// that is furthest, because the next in turn may be as sick.
+func (c *Client) turnFrom(ctx context.Context, from *group.Node, err error) {
+	c.turn(from)
+	if errdefs.ClassOf(err) != errdefs.DeadlineExceeded || len(c.nodes.Known()) < 3 {
+		return
+	}
+	if best, _ := c.furthest(ctx, from, -1, min(canvassTime, c.o.TryTimeout/4)); best != nil {
+		c.turnTo(best)
+	}
 }
 
 // turn goes on to the next address, unless another call has done so.

@@ -21,9 +21,6 @@ const (
 	// requestRoom is what a request takes beside its bodies, and bodyRoom what each body takes beside its bytes.
 	requestRoom = 1 << 10
 	bodyRoom    = 8
-	// staleAfter is the age at which the last known commit index is asked for anew, so that the group remembers the keys
-	// behind it.
-	staleAfter = time.Second
 )
 
 // Outcome is what became of one entry of a Sender: an Index, or an Err with the meaning that the package comment gives.
@@ -41,8 +38,9 @@ type Sender struct {
 	a      *Appender
 	id     []byte // nil with NoKey
 	core   *stream.Sender[pending, int64, ledgerv1.AppendStreamRequest, ledgerv1.AppendStreamResponse]
-	node   *group.Node // of the stream that is open, and
-	limits *Bounds     // what it takes
+	node   *group.Node             // of the stream that is open, and
+	limits *Bounds                 // what it takes
+	abort  context.CancelCauseFunc // ends that stream
 	// traceID names the trace of the last answer. The goroutine of Run reports its outcomes before it reads the next answer.
 	traceID string
 	retry   *nodes.Retry[*group.Node] // It belongs to the goroutine of Run
@@ -187,7 +185,14 @@ func (s *Sender) session(ctx context.Context, n *group.Node) (progress bool, err
 	}
 	s.node = n
 	s.reported()
-	return s.core.Session(ctx, n.Addr, limit, n.Ledger.AppendStream)
+	open, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	s.abort = abort
+	progress, err = s.core.Session(open, n.Addr, limit, n.Ledger.AppendStream)
+	if open.Err() != nil && ctx.Err() == nil {
+		err = context.Cause(open)
+	}
+	return progress, err
 }
 
 // reported notes that a node has said the commit index, or was asked for it.
@@ -197,16 +202,20 @@ func (s *Sender) reported() {
 	s.lastReport = time.Now()
 }
 
-// renew asks for the commit index if it is old.
+// renew asks for the commit index if it is old. If the node does not answer, the stream ends before it carries
+// anything, because an entry that was sent with the old index could not be repeated at the next leader.
 func (s *Sender) renew(ctx context.Context) bool {
 	s.mu.Lock()
-	stale := time.Since(s.lastReport) > staleAfter
+	stale := time.Since(s.lastReport) > s.a.c.staleAfter()
 	s.mu.Unlock()
 	if !stale || s.id == nil {
 		return false
 	}
+	if _, err := s.a.c.ask(tracing.Untraced(ctx), s.node); err != nil {
+		s.abort(err)
+		return true
+	}
 	s.reported()
-	_, _ = s.a.c.ask(tracing.Untraced(ctx), s.node) // where it fails the stream does too, or an old index is good enough
 	return true
 }
 

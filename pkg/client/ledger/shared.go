@@ -104,6 +104,13 @@ func (t *try) shared(ctx context.Context, n *group.Node, l *appendLane, body []b
 	if bounds == nil || checkBody(body, bounds) != nil || len(body) > largestShared || !share.MayShare(ctx) {
 		return nil
 	}
+	if c.stale() {
+		ctx, cancel := c.bounded(ctx)
+		defer cancel()
+		if t.last = c.renew(ctx, n); t.last != nil {
+			return nil
+		}
+	}
 	limit := min(c.o.TryTimeout, c.o.Timeout)
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(c.o.TryTimeout, time.Until(deadline))

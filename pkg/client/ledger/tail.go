@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
@@ -30,12 +31,13 @@ type TailOptions struct {
 }
 
 // Tail calls f with each committed entry, old and new, and goes on over outages: a broken stream is made anew, on the next address,
-// from the entry after the last one. What ends it:
+// from the entry after the last one. Tail asks the other members each second how far they are, and leaves a member that
+// is silent or lacks their entries. What ends it:
 //   - f returns an error, or ctx ends: that is its result.
 //   - A node refuses: the request is wrong, the caller may not, or an entry is larger than this client takes.
 //   - All nodes have purged the next entry: ErrOutOfRange. Tail never skips one.
-//   - The group was recovered, and entries that f has got may be others now: ErrGenerationChanged. With a Position, this
-//     includes the entries before it, and a ledger that was bootstrapped anew.
+//   - The group was recovered, and entries that f has got may be others now: ErrGenerationChanged. With a Position,
+//     this includes the entries before it, and a ledger that was bootstrapped anew.
 //   - No address could be reached in the first round, or none could read there. Once a node has taken the stream, be it that no entry
 //     came, Tail goes on until one takes it again.
 func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) error {
@@ -49,7 +51,7 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 		if err != nil {
 			return err
 		}
-		progress, err := t.follow(ctx, n)
+		progress, better, err := t.followWatched(ctx, n)
 		switch {
 		case t.fErr != nil:
 			return t.fErr
@@ -57,6 +59,10 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 			return ctx.Err()
 		case progress:
 			try, t.purged = 0, 0
+		}
+		if better != nil {
+			t.leave(better, err)
+			continue
 		}
 		if errors.Is(err, ErrOutOfRange) && t.purged < len(c.nodes.Known()) {
 			t.purged++
@@ -96,15 +102,26 @@ type tail struct {
 	f             func(*Entry) error
 	fErr          error
 	next          int64
-	connected     bool // a node has taken the stream once
-	wrongServices int  // addresses in a row where it is another service that answers
-	purged        int  // nodes in a row that had purged the next entry
+	reached       atomic.Int64 // next, for the goroutine that watches the node
+	left          int          // nodes in a row that were left for being behind, without an entry in between
+	connected     bool         // a node has taken the stream once
+	wrongServices int          // addresses in a row where it is another service that answers
+	purged        int          // nodes in a row that had purged the next entry
 
 	begun      bool // next is an index of generation
 	generation *Generation
 	groupID    uint64          // as in Position
 	unmet      int             // tries since a node of the ledger has last answered
 	strangers  map[string]bool // the addresses that have shown another ledger in these tries
+}
+
+// leave goes on at a better node without a pause.
+func (t *tail) leave(better *group.Node, why error) {
+	t.connected = true
+	t.c.turnTo(better)
+	if t.o.OnRetry != nil {
+		t.o.OnRetry(why, 0)
+	}
 }
 
 // taken reports whether a node has taken a stream that ended with err, be it that no entry came: that it breaks, or that the node
@@ -143,6 +160,7 @@ func (t *tail) follow(ctx context.Context, n *group.Node) (progress bool, err er
 					With("want", t.next).With("got", e.GetIndex()).With("address", n.Addr)
 			}
 			t.next++
+			t.reached.Store(t.next)
 			t.publish()
 			progress = true
 			if t.fErr = t.f(e); t.fErr != nil {
