@@ -153,7 +153,7 @@ func (a *app) ledgerTail(ctx context.Context, f *ledgerReadFlags) error {
 		return err
 	}
 	return a.withLedgerAt(f.local, func(c *ledger.Client) error {
-		from, err := f.begin(ctx, c)
+		from, err := a.tailStart(ctx, f, c)
 		if err != nil {
 			return err
 		}
@@ -177,8 +177,29 @@ func (a *app) ledgerTail(ctx context.Context, f *ledgerReadFlags) error {
 	})
 }
 
+// tailStart returns the index that --from means, and warns if the tail would skip entries that are still to come.
+func (a *app) tailStart(ctx context.Context, f *ledgerReadFlags, c *ledger.Client) (int64, error) {
+	b, err := c.Bounds(ctx, f.consistency())
+	if err != nil {
+		return 0, err
+	}
+	next := b.GetCommittedIndex() + 1
+	from, err := f.start(b.GetFirstIndex(), next)
+	if err == nil && from > next {
+		sayf(a.errOut, "tandemctl: warning: --from %d is beyond the end of the log, whose next index is %d; "+
+			"waiting, and skipping the entries in between\n"+
+			"  If you have read up to there before, the ledger was recovered or bootstrapped anew, "+
+			"or the node is behind (--local).\n", from, next)
+	}
+	return from, err
+}
+
 func (a *app) tailRetrying(err error, pause time.Duration) {
 	what, _ := explain(err)
+	if pause == 0 {
+		sayf(a.errOut, "tandemctl: %s; trying another address\n", what)
+		return
+	}
 	sayf(a.errOut, "tandemctl: %s; trying again in %s\n", what, human.Duration(pause))
 }
 

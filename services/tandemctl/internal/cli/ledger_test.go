@@ -162,6 +162,18 @@ func TestLedgerTail(t *testing.T) {
 	}
 }
 
+func TestLedgerTailWarnsBeyondTheEnd(t *testing.T) {
+	g := clienttest.StartLedger(t, 1)
+	out, errOut, stop := startCtl(t, "", "ledger", "tail", "--raw", "--from", "2", "--addr", g.Nodes[0].Addr())
+	defer stop()
+	errOut.waitFor(t, "--from 2 is beyond the end of the log, whose next index is 0")
+	ledgerCtl(t, g, "", "append", "--count", "3", "--number", "e")
+	out.waitFor(t, "e 3\n")
+	if code := stop(); code != exitOK || out.String() != "e 3\n" {
+		t.Errorf("%d, %q", code, out)
+	}
+}
+
 func TestLedgerStatusTable(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	leader := &ledger.NodeStatus{
