@@ -77,6 +77,8 @@ func (Consistency) EnumDescriptor() ([]byte, []int) {
 }
 
 // IdempotenceKey has an append stored once however often it is repeated, also across a change of leader and restarts.
+// A client that saves all three fields before the first attempt can repeat the append after its own restart. It takes a fresh
+// after_index for a new entry, from GetBounds after a pause, and never changes it once an attempt may have come through.
 type IdempotenceKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Random id of the client, 16 bytes.

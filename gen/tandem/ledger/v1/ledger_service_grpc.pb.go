@@ -61,6 +61,22 @@ type LedgerServiceClient interface {
 	// GetRange reads entries from an index on. It does not wait.
 	GetRange(ctx context.Context, in *GetRangeRequest, opts ...grpc.CallOption) (*GetRangeResponse, error)
 	// Tail reads from an index on and goes on with each committed entry until the caller ends it.
+	//
+	// A node ends the stream with UNAVAILABLE when it was removed (MEMBER_REMOVED), or has not kept up with a leader for about
+	// 3 s (MEMBER_BEHIND, NO_LEADER, READ_LOST); longer election timeouts prolong that. The client then goes on at the next
+	// member with the index that it lacks, and pauses after each round.
+	//
+	// A frozen or unreachable node cannot end the stream. So a client must set gRPC's keepalive, such as
+	// `grpc.keepalive_time_ms` 10000, `grpc.keepalive_timeout_ms` 5000 and `grpc.http2.max_pings_without_data` 0; nodes refuse
+	// pings that are less than 5 s apart. To go on within 5 s, it also asks the other members for local GetBounds each second.
+	// It moves to the furthest one if its own member does not answer, or has not reached that commit index a second later.
+	//
+	// Tail waits at an index beyond the end of the log, and cannot know which log the caller has read. So a client saves
+	// `group_id` and `generation` with its next index, and compares them with GetBounds before each Tail, and with each answer.
+	// An older generation, or a `group_id` of 0 where one was saved, means that it should ask another member. What it has read
+	// is still valid if the `group_id` is the same, a linearizable commit index is at least its next index - 1, and the
+	// generation is either the same, or has the saved one as `parent_id` and a `shared_index` of at least its next index - 1.
+	// Otherwise it must build its state anew.
 	Tail(ctx context.Context, in *TailRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TailResponse], error)
 	// GetBounds says which entries can be read, and where a new client may begin.
 	GetBounds(ctx context.Context, in *GetBoundsRequest, opts ...grpc.CallOption) (*GetBoundsResponse, error)
@@ -189,6 +205,22 @@ type LedgerServiceServer interface {
 	// GetRange reads entries from an index on. It does not wait.
 	GetRange(context.Context, *GetRangeRequest) (*GetRangeResponse, error)
 	// Tail reads from an index on and goes on with each committed entry until the caller ends it.
+	//
+	// A node ends the stream with UNAVAILABLE when it was removed (MEMBER_REMOVED), or has not kept up with a leader for about
+	// 3 s (MEMBER_BEHIND, NO_LEADER, READ_LOST); longer election timeouts prolong that. The client then goes on at the next
+	// member with the index that it lacks, and pauses after each round.
+	//
+	// A frozen or unreachable node cannot end the stream. So a client must set gRPC's keepalive, such as
+	// `grpc.keepalive_time_ms` 10000, `grpc.keepalive_timeout_ms` 5000 and `grpc.http2.max_pings_without_data` 0; nodes refuse
+	// pings that are less than 5 s apart. To go on within 5 s, it also asks the other members for local GetBounds each second.
+	// It moves to the furthest one if its own member does not answer, or has not reached that commit index a second later.
+	//
+	// Tail waits at an index beyond the end of the log, and cannot know which log the caller has read. So a client saves
+	// `group_id` and `generation` with its next index, and compares them with GetBounds before each Tail, and with each answer.
+	// An older generation, or a `group_id` of 0 where one was saved, means that it should ask another member. What it has read
+	// is still valid if the `group_id` is the same, a linearizable commit index is at least its next index - 1, and the
+	// generation is either the same, or has the saved one as `parent_id` and a `shared_index` of at least its next index - 1.
+	// Otherwise it must build its state anew.
 	Tail(*TailRequest, grpc.ServerStreamingServer[TailResponse]) error
 	// GetBounds says which entries can be read, and where a new client may begin.
 	GetBounds(context.Context, *GetBoundsRequest) (*GetBoundsResponse, error)
