@@ -70,6 +70,6 @@ jobs:
       - name: A broker in a test, and the playground
         if: runner.os == 'macOS'
         run: |
-          go test ./services/broker/brokertest ./pkg/client/examples
+          go test ./services/broker/brokertest ./pkg/client/examples/...
           make build
           bin/tandemctl playground --for 1s

@@ -159,7 +159,8 @@ func refuse(from, target, rule string, test bool) string {
 	if (from == "services/broker/app" || test && serviceOf(from) != "") && target == serviceOf(target)+"/app" {
 		return ""
 	}
-	if test && from == "pkg/client/examples" && target == "services/broker/brokertest" {
+	if test && (target == "services/broker/brokertest" || target == "services/ledger/ledgertest") &&
+		(under(from, "pkg/client/examples") || from == "pkg/client/ledger/replica") {
 		return ""
 	}
 	if from == simulated && target == serviceOf(target)+"/app" {

@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Errors of this package. An error of the ledger keeps its own class and reason.
+var (
+	// ErrForgotten is the answer to a retry that the record of applied commands no longer covers.
+	ErrForgotten = errdefs.New(errdefs.FailedPrecondition, "COMMAND_FORGOTTEN",
+		"the id is too old to tell whether its command was applied; it was not applied again").
+		WithRemedy("read the state, and submit the command with a new id if it is still needed")
+	// ErrNoSnapshot ends Run if the entries that the replica needs are purged, and no complete snapshot replaces them.
+	ErrNoSnapshot = errdefs.New(errdefs.DataLoss, "NO_SNAPSHOT",
+		"the ledger has deleted entries that this replica needs, and has no complete snapshot that covers them").
+		WithRemedy("remove fileReservedTime and maxLogSize from the ledger's settings, and do not purge it by hand; " +
+			"then call Snapshot at a replica that still runs")
+	// ErrSnapshotTooLarge says that a snapshot was given up at Options.MaxSnapshotSize.
+	ErrSnapshotTooLarge = errdefs.New(errdefs.ResourceExhausted, "SNAPSHOT_TOO_LARGE",
+		"the snapshot is larger than its limit, so it was not saved, and nothing was purged").
+		WithRemedy("raise Options.MaxSnapshotSize at all replicas, or keep less state")
+	// ErrStopped is the answer to calls after Run has returned. It wraps Run's error.
+	ErrStopped = errdefs.New(errdefs.Unavailable, "REPLICA_STOPPED", "the replica has stopped")
+)
+
+var (
+	errResultForgotten = ErrForgotten.WithMsg("the command was applied, but its result is no longer recorded").
+				WithRemedy("do not submit it again")
+	errForeignID = errdefs.Invalid("id", "was not made for this ledger; the command was not applied").
+			WithRemedy("use an id from NewID")
+	errDamaged = errdefs.New(errdefs.DataLoss, "SNAPSHOT_DAMAGED", "the snapshot is incomplete or damaged")
+	errNewer   = errdefs.New(errdefs.FailedPrecondition, "NEWER_FORMAT",
+		"a newer version of the package replica has written this entry").WithRemedy("upgrade this replica")
+	errRecovered = ledger.ErrGenerationChanged.
+			WithMsg("the ledger was recovered while the snapshot was appended, so nothing was purged").
+			WithRemedy("take another snapshot")
+)
+
+// passing reports whether a call of the ledger may succeed when it is repeated.
+func passing(err error) bool {
+	for _, known := range []error{ledger.ErrNotLeader, ledger.ErrAppendUnknown, ledger.ErrWindowPassed} {
+		if errors.Is(err, known) {
+			return true
+		}
+	}
+	switch errdefs.ClassOf(err) {
+	case errdefs.Unavailable, errdefs.ResourceExhausted, errdefs.DeadlineExceeded, errdefs.Aborted:
+		return !attempt.Refused(err) && !errors.Is(err, ErrSnapshotTooLarge)
+	default:
+		return false
+	}
+}
+
+func newPauses() backoff.Backoff {
+	return backoff.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
+}
+
+// persist repeats a call of the ledger through an outage, until ctx ends or the replica stops.
+func persist[T any](ctx context.Context, r *Replica, call func() (T, error)) (T, error) {
+	pauses := newPauses()
+	for {
+		answer, err := call()
+		if err == nil || !passing(err) || !pauses.Wait(ctx) {
+			return answer, err
+		}
+		if stopped := r.stopped(); stopped != nil {
+			return answer, stopped
+		}
+	}
+}

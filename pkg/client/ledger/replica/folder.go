@@ -1,0 +1,186 @@
+package replica
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+const (
+	fileSuffix = ".snapshot"
+	// fileMagic is "RSM" and the version of the format.
+	fileMagic   = 0x52534D01
+	trailerSize = 52
+	bufferSize  = 256 << 10
+)
+
+// trailer follows the content in a snapshot's file. A file without it is incomplete.
+type trailer struct {
+	Next                                  int64
+	GroupID, Generation, GenerationNumber uint64
+	Size                                  int64
+	Sum                                   uint32
+	Magic                                 uint32
+}
+
+func (t trailer) encode() []byte {
+	raw, _ := binary.Append(nil, binary.BigEndian, t) // All fields have fixed sizes.
+	return binary.BigEndian.AppendUint32(raw, ieeecrc.Sum(raw))
+}
+
+// snapshotFile is an open, complete snapshot.
+type snapshotFile struct {
+	vfs.File
+	position ledger.Position // It lies directly behind the mark.
+	size     int64
+	sum      uint32
+}
+
+func (f *snapshotFile) mark() int64 { return f.position.Next - 1 }
+
+func (f *snapshotFile) content() io.Reader { return io.NewSectionReader(f, 0, f.size) }
+
+// summing adds up what is written to it, and refuses what exceeds a limit.
+type summing struct {
+	to          io.Writer
+	size, limit int64
+	sum         uint32
+}
+
+func (s *summing) Write(p []byte) (int, error) {
+	if s.size += int64(len(p)); s.size > s.limit {
+		return 0, ErrSnapshotTooLarge.With("limit", s.limit)
+	}
+	s.sum = ieeecrc.Update(s.sum, p)
+	return s.to.Write(p)
+}
+
+// folder holds a replica's snapshots, which are named after their marks. The files are only a cache of the log.
+type folder struct {
+	fs    vfs.FS
+	dir   string
+	limit int64
+}
+
+// lock creates the directory if it is missing, and keeps other replicas out of it.
+func (d folder) lock() (io.Closer, error) {
+	if err := durable.MkdirAll(d.fs, d.dir); err != nil {
+		return nil, err
+	}
+	return durable.Lock(d.fs, filepath.Join(d.dir, "lock"))
+}
+
+func (d folder) path(mark int64) string {
+	return filepath.Join(d.dir, fmt.Sprintf("%020d%s", mark, fileSuffix))
+}
+
+// marks lists the files, the newest one first.
+func (d folder) marks() ([]int64, error) {
+	files, err := d.fs.ReadDir(d.dir)
+	var marks []int64
+	for _, file := range slices.Backward(files) {
+		mark, parseErr := strconv.ParseInt(strings.TrimSuffix(file.Name, fileSuffix), 10, 64)
+		if parseErr == nil && filepath.Base(d.path(mark)) == file.Name {
+			marks = append(marks, mark)
+		}
+	}
+	return marks, err
+}
+
+// write makes a file of what fill writes. The file is durable only after keep. The size is also given with an error.
+func (d folder) write(position ledger.Position, fill func(*bufio.Writer) error) (size int64, _ error) {
+	path := d.path(position.Next - 1)
+	file, err := d.fs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return 0, err
+	}
+	content := &summing{to: io.NewOffsetWriter(file, 0), limit: d.limit}
+	buffer := bufio.NewWriterSize(content, bufferSize)
+	err = fill(buffer)
+	// The writer's error comes first, as a Machine may have dropped or reworded it.
+	if flushErr := buffer.Flush(); flushErr != nil {
+		err = flushErr
+	}
+	if err == nil {
+		_, err = file.WriteAt(trailer{
+			Next: position.Next, GroupID: position.GroupID, Generation: position.Generation,
+			GenerationNumber: position.GenerationNumber, Size: content.size, Sum: content.sum, Magic: fileMagic,
+		}.encode(), content.size)
+	}
+	if err = errors.Join(err, file.Close()); err != nil {
+		_ = d.fs.Remove(path) // A file without a trailer is never used.
+	}
+	return content.size, err
+}
+
+// keep makes a file durable, and then removes the older ones.
+func (d folder) keep(mark int64) error {
+	file, err := d.fs.OpenFile(d.path(mark), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(file.Sync(), file.Close(), d.fs.SyncDir(d.dir)); err != nil {
+		return err
+	}
+	marks, err := d.marks()
+	for _, older := range marks {
+		if older < mark {
+			_ = d.fs.Remove(d.path(older)) // Windows refuses while the file is read, so the next snapshot tries again.
+		}
+	}
+	return err
+}
+
+// open reads a file's trailer. It does not check the content.
+func (d folder) open(mark int64) (*snapshotFile, error) {
+	file, err := d.fs.OpenFile(d.path(mark), os.O_RDONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	var t trailer
+	raw := make([]byte, trailerSize)
+	size, err := file.Size()
+	if err == nil && size >= trailerSize {
+		_, err = file.ReadAt(raw, size-trailerSize)
+	}
+	_, _ = binary.Decode(raw, binary.BigEndian, &t) // The buffer is large enough.
+	if err == nil && (!bytes.Equal(raw, t.encode()) || t.Magic != fileMagic || t.Size != size-trailerSize) {
+		err = errDamaged.With("file", d.path(mark))
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	position := ledger.Position{
+		Next: t.Next, GroupID: t.GroupID, Generation: t.Generation, GenerationNumber: t.GenerationNumber,
+	}
+	return &snapshotFile{File: file, position: position, size: t.Size, sum: t.Sum}, nil
+}
+
+// openChecked opens a file whose content has the right checksum.
+func (d folder) openChecked(mark int64) (*snapshotFile, error) {
+	file, err := d.open(mark)
+	if err != nil {
+		return nil, err
+	}
+	content := &summing{to: io.Discard, limit: file.size}
+	if _, err = io.Copy(content, file.content()); err == nil && content.sum != file.sum {
+		err = errDamaged.With("file", d.path(mark))
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
