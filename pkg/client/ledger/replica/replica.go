@@ -118,10 +118,13 @@ func (r *Replica) Run(ctx context.Context) error {
 	}
 	defer r.syncing.Wait()
 	defer r.background.Wait()
-	ctx, cancel := context.WithCancel(ctx)
+	// A deadline of ctx is hidden from the client, which would otherwise spend all of it on one call.
+	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
 	if err == nil {
-		err = r.follow(ctx)
+		err = r.follow(inner)
+		err = cmp.Or(ctx.Err(), err)
 	}
 	if e := errdefs.As(err); e != nil && errors.Is(e, ledger.ErrGenerationChanged) {
 		err = e.WithRemedy("to go on with the state that the ledger has now, delete %s and start this replica again",

@@ -79,6 +79,9 @@ func (r *Replica) snapshot(ctx context.Context, previous int64) error {
 	if previous == unconditional {
 		floor = file.mark()
 	}
+	if floor == 0 {
+		return nil
+	}
 	_, err = persist(ctx, r, func() (*ledger.Purged, error) { return r.client.Purge(ctx, floor) })
 	return err
 }
