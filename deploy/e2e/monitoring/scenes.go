@@ -330,7 +330,17 @@ func (s *site) dedup(ctx context.Context) []fault {
 
 func (s *site) ledger(ctx context.Context) []fault {
 	mesh := s.startLedger(ctx)
-	return []fault{{"a member of a ledger cut off", func() {
+	delay := func(by time.Duration) {
+		for _, link := range mesh {
+			link.Delay(faults.Up, by)
+			link.Delay(faults.Down, by)
+		}
+	}
+	return []fault{{
+		"the members of a ledger far apart", func() { delay(300 * time.Millisecond) },
+		[]string{`TandemLedgerSlow step="append"`, `no TandemLedgerSlow step="flush"`},
+	}, {"a member of a ledger cut off", func() {
+		delay(0)
 		for pair, link := range mesh {
 			if pair[0] == 2 || pair[1] == 2 {
 				link.Cut()

@@ -572,3 +572,26 @@ groups:
           runbook: >-
             `tandemctl ledger status` shows what it lacks and why. A new member only needs time. Otherwise its disk is
             full or slow, or the leader does not reach it.
+
+      - alert: TandemLedgerSlow
+        expr: |
+          label_replace(
+            histogram_quantile(0.9, sum by (namespace, tandem_group, tandem_node, le) (
+              rate(ledger_log_flush_duration_seconds_bucket[2m])
+              * on (job, instance) group_left (tandem_group, tandem_node) tandem:node:info
+            )) > 0.05, "step", "flush", "", ""
+          ) or label_replace(
+            histogram_quantile(0.9, sum by (namespace, tandem_group, tandem_node, le) (
+              rate(ledger_append_duration_seconds_bucket[2m])
+              * on (job, instance) group_left (tandem_group, tandem_node) tandem:node:info
+            )) > 0.5, "step", "append", "", ""
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            At {{ $labels.tandem_node }} of the ledger {{ $labels.tandem_group }}, a slow {{ $labels.step }} (the 90th
+            percentile) takes about {{ $value | humanizeDuration }}.
+          runbook: >-
+            If flushes are slow, that member needs a faster disk, or one of its own. If only appends are slow, the
+            leader is overloaded or far from its followers. `tandemctl ledger transfer` moves the leadership.

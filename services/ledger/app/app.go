@@ -120,7 +120,11 @@ func (a *app) openLog() error {
 		return err
 	}
 	found.Log(a.env.Logger)
-	if a.log, a.recovery, err = entrylog.Open(a.fs, c.StorePath, c.logOptions(a.env.Machine.BootID)); err != nil {
+	options := c.logOptions(a.env.Machine.BootID)
+	if options.Flushed, err = a.measureFlushes(); err != nil {
+		return err
+	}
+	if a.log, a.recovery, err = entrylog.Open(a.fs, c.StorePath, options); err != nil {
 		return fmt.Errorf("open the log in %s: %w", c.StorePath, err)
 	}
 	a.env.Defer("entrylog", func(error) error { return a.log.Close() })

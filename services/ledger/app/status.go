@@ -138,3 +138,11 @@ func (a *app) openMetrics() error {
 		func() int64 { return int64(a.node.HandedOver()) })
 	return errors.Join(set.Err(), telemetry.MeasureDisk(a.env.MeterProvider, a.fs, a.cfg.StorePath))
 }
+
+// measureFlushes makes the histogram of the log's flushes, and returns the function that records one.
+func (a *app) measureFlushes() (func(time.Duration), error) {
+	set := instrument.New(a.env.MeterProvider.Meter(scope + "entrylog"))
+	flushes := set.Seconds("ledger.log.flush.duration", "Time of one flush of the log",
+		0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10)
+	return func(took time.Duration) { flushes.Record(context.Background(), took.Seconds()) }, set.Err()
+}

@@ -2,6 +2,7 @@ package entrylog
 
 import (
 	"errors"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -294,8 +295,12 @@ func (l *Log) Sync() error {
 	if err != nil || to.Index == from.Index {
 		return err
 	}
+	began := time.Now()
 	if err := l.data.SyncRange(from.Pos, to.Pos); err != nil {
 		return l.fail(err)
+	}
+	if l.o.Flushed != nil {
+		l.o.Flushed(time.Since(began))
 	}
 	l.mu.Lock()
 	l.synced = to

@@ -55,6 +55,8 @@ type Options struct {
 	Verify bool
 	// Grace bounds the wait for readers at a truncation (2 s).
 	Grace time.Duration
+	// Flushed is told how long each sync of entries has taken. It may be nil.
+	Flushed func(time.Duration)
 }
 
 func (o Options) withDefaults() Options {

@@ -37,10 +37,10 @@ var errHalted = errors.New("rpc: the stream has failed")
 // underWay is a request of a stream.
 type underWay struct {
 	*idempotency.Pending
-	first    uint64 // its first sequence
-	last     uint64
-	deadline time.Time
-	span     trace.Span
+	first uint64 // its first sequence
+	last  uint64
+	began time.Time
+	span  trace.Span
 }
 
 type appendStream = grpc.BidiStreamingServer[ledgerv1.AppendStreamRequest, ledgerv1.AppendStreamResponse]
@@ -65,7 +65,7 @@ func (s *Ledger) AppendStream(stream appendStream) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	in := &streamReader{
-		s: s, who: authz.From(ctx), stream: stream,
+		s: s, who: authz.From(ctx), stream: stream, shared: first.GetShared(),
 		place: s.appends.Stream(), pending: make(chan underWay, streamWindow), room: make(chan struct{}, streamWindow),
 	}
 	if first.GetShared() {
@@ -111,7 +111,8 @@ func (r *streamReader) settle(ctx context.Context, p *underWay, answer *ledgerv1
 		}
 		answer = &ledgerv1.AppendStreamResponse{}
 	}
-	done, err := finish(ctx, p)
+	done, err := r.finish(ctx, p)
+	r.measure(p, err)
 	tracing.End(p.span, err)
 	if err != nil {
 		return nil, r.s.fail(from(r.notTaken(ctx, p, err), err))
@@ -125,6 +126,15 @@ func (r *streamReader) settle(ctx context.Context, p *underWay, answer *ledgerv1
 	return &ledgerv1.AppendStreamResponse{}, r.answer(answer)
 }
 
+// measure records how long a request has waited. On a shared stream, it counts once for each caller.
+func (r *streamReader) measure(p *underWay, err error) {
+	appends := uint64(1)
+	if r.shared {
+		appends += p.last - p.first
+	}
+	r.s.meters.waited(context.Background(), appends, p.began, err)
+}
+
 // answer sends what was committed, and how much the client may have under way.
 func (r *streamReader) answer(a *ledgerv1.AppendStreamResponse) error {
 	entries, bytes := r.place.Share()
@@ -135,11 +145,11 @@ func (r *streamReader) answer(a *ledgerv1.AppendStreamResponse) error {
 	return r.stream.Send(a)
 }
 
-func finish(ctx context.Context, p *underWay) (idempotency.Result, error) {
+func (r *streamReader) finish(ctx context.Context, p *underWay) (idempotency.Result, error) {
 	if p.Committed() {
 		return p.Wait(ctx)
 	}
-	ctx, cancel := context.WithDeadline(ctx, p.deadline)
+	ctx, cancel := context.WithDeadline(ctx, p.began.Add(r.s.limits.AppendTimeout))
 	defer cancel()
 	return p.Wait(ctx)
 }
@@ -149,6 +159,7 @@ type streamReader struct {
 	s        *Ledger
 	who      *authz.Caller
 	stream   appendStream
+	shared   bool // Each body is the append of another caller.
 	place    *idempotency.Stream
 	pending  chan underWay
 	room     chan struct{} // one a request in pending, so that putting it there never blocks
@@ -247,6 +258,7 @@ func (r *streamReader) notTaken(ctx context.Context, p *underWay, err error) uin
 		if errors.Is(errs[i], idempotency.ErrUnknown) {
 			_, errs[i] = q.Wait(ctx)
 		}
+		r.measure(&q, errs[i])
 		tracing.End(q.span, errs[i])
 		if errs[i] == nil || errors.Is(errs[i], idempotency.ErrUnknown) {
 			next = q.last + 1
@@ -275,7 +287,7 @@ func (r *streamReader) begin(ctx context.Context, req *ledgerv1.AppendStreamRequ
 		return err
 	}
 	request.Caller = spans.CallerOf(span)
-	p := underWay{span: span, first: req.GetSequence(), deadline: time.Now().Add(r.s.limits.AppendTimeout)}
+	p := underWay{span: span, first: req.GetSequence(), began: time.Now()}
 	p.last = p.first + uint64(len(req.GetBodies())) - 1
 	r.next = p.last + 1
 	if err := r.queue(request, &p); err != nil {

@@ -194,11 +194,13 @@ func (s *Ledger) append(ctx context.Context, r idempotency.Request) (idempotency
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r.Caller = spans.CallerOf(trace.SpanFromContext(ctx))
+	began := time.Now()
 	p, err := s.appends.Append(r)
 	if err != nil {
 		return idempotency.Result{}, err
 	}
 	done, err := p.Wait(ctx)
+	s.meters.waited(ctx, 1, began, err)
 	if err != nil {
 		return done, err
 	}
