@@ -354,6 +354,24 @@ func TestChartRefusesWrongValues(t *testing.T) {
 	}
 }
 
+func TestChartRefusesALedgerWithoutAccounts(t *testing.T) {
+	const alone = "--set-json groups=[] --set ledger.nodes=3,tls.nodeSecret=n,rights.keySecret=k"
+	for more, refused := range map[string]bool{
+		"": true,
+		",rights.mode=audit,ledger.config.rights.mode=enforce": true,
+		",rights.mode=audit":                                                    false,
+		",ledger.config.rights.mode=audit":                                      false,
+		",ledger.config.rights.source={a:1}":                                    false,
+		",ledger.config.rights.file=/accounts":                                  false,
+		",pod.env[0].name=TANDEM_LEDGER_RIGHTS_FILE,pod.env[0].value=/accounts": false,
+	} {
+		out, err := helm(t, "template mq", alone+more)
+		if (err != nil) != refused || strings.Contains(out, "no source of accounts") != refused {
+			t.Errorf("%q: %v, %.300s", more, err, out)
+		}
+	}
+}
+
 // Scaling a ledger changes nothing but the number of its pods, so none restarts. By default there is no ledger.
 func TestChartScalesTheLedger(t *testing.T) {
 	three, err := helm(t, "template mq", "--set ledger.nodes=3,tls.nodeSecret=nodes --set-json groups=[]")

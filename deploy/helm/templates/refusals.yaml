@@ -54,6 +54,27 @@
   {{- end }}
 {{- end }}
 
+{{- /*
+A ledger that enforces ACLs without accounts refuses every application. A pod's variables or arguments may name their
+source too. A ledger that already runs with enforced ACLs may have a saved copy, so its upgrades pass.
+*/}}
+{{- if .Values.ledger.nodes }}
+  {{- $rights := (get (include "tandem.ledgerFiles" . | fromYaml) "ledger-0" | fromYaml).rights | default dict }}
+  {{- $pod := list .Values.pod.env .Values.pod.spec | toJson }}
+  {{- if and (eq (toString $rights.mode | lower) "enforce") (not $rights.source) (not $rights.file)
+      (not (regexMatch "(?i)rights[._](source|file|mode)|envFrom" $pod)) }}
+    {{- $runs := .Release.IsUpgrade }}
+    {{- if and $runs .Values.checkUpgrade }}
+      {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "tandem.ledger" . | fromYaml).set }}
+      {{- $was := dig "metadata" "annotations" dict $set }}
+      {{- $runs = eq (get $was "tandem/rights") "enforce" }}
+    {{- end }}
+    {{- if not $runs }}
+      {{- fail "ledger: it enforces ACLs, and has no source of accounts; set ledger.config.rights.source or ledger.config.rights.file" }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- /* Changes of a running release that are safe only in steps. */}}
 {{- if and .Values.checkUpgrade .Release.IsUpgrade }}
 {{- range (lookup "apps/v1" "StatefulSet" $.Release.Namespace "").items }}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
 )
@@ -113,6 +114,17 @@ func (s *Status) examineRights() {
 		}
 		s.Problems = append(s.Problems, p)
 	}
+}
+
+// LedgerRightsProblems returns the problems with rights that the members of a ledger report, as Status judges them.
+func LedgerRightsProblems(members []diagnosis.Member) []Problem {
+	rights := (&Status{Ledger: members}).rightsOfProcesses()
+	rights.examine()
+	for i := range rights.Problems {
+		p := &rights.Problems[i]
+		p.Notice = p.Notice || !rights.isEnforced()
+	}
+	return rights.Problems
 }
 
 // rightsOfProcesses collects from the statuses what RightsStatus asks each process for.

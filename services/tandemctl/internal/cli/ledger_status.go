@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -21,16 +22,18 @@ func (a *app) ledgerStatusCommand() *cobra.Command {
 		Short: "Show the role and the term of each ledger node, and the progress of each follower",
 		Long: "Show the ledger group as each node of --addr sees it. Lines that begin with ! name a problem, and\n" +
 			"lines with -> say what to do.\n\n" +
-			"Exit code 0 means that all nodes answer, know a leader and can vote, and that the leader reaches\n" +
-			"every member. Exit code 1 means any other state, such as a group that has no leader or was never\n" +
-			"bootstrapped. Exit code 2 means that the command line is wrong. With -w the exit code is 0 after\n" +
-			"Ctrl-C.",
+			"Exit code 0 means that all nodes answer, know a leader and can vote, that the leader reaches every\n" +
+			"member, and that enforced ACLs have their accounts. Exit code 1 means any other state, such as a\n" +
+			"group that has no leader or was never bootstrapped. Exit code 2 means that the command line is\n" +
+			"wrong. With -w the exit code is 0 after Ctrl-C.",
 		Example: "  tandemctl ledger status --addr 127.0.0.1:20911,127.0.0.1:20921,127.0.0.1:20931\n" +
 			"  tandemctl ledger status -w",
 	}, func(ctx context.Context, every time.Duration) error {
 		defer a.warnOfOwnCertificates()
 		return a.withLedger(func(c *ledger.Client) error {
-			members := nodes[*ledger.NodeStatus]{app: a, ask: asking(c), draw: page.member, wrong: contradicts}
+			members := nodes[*ledger.NodeStatus]{
+				app: a, ask: asking(c), draw: page.member, wrong: contradicts, summary: page.ledgerRights,
+			}
 			if every > 0 {
 				return members.run(ctx, every)
 			}
@@ -38,14 +41,30 @@ func (a *app) ledgerStatusCommand() *cobra.Command {
 			if err == nil {
 				err = oneGroup(views)
 			}
-			if err == nil && slices.ContainsFunc(views, func(m diagnosis.Member) bool {
-				return m.Status.GetReason() != "" || len(diagnosis.LinkFaults(m.Status, time.Now())) > 0
-			}) {
+			if err == nil && hasLedgerProblem(views) {
 				return errReported
 			}
 			return err
 		})
 	})
+}
+
+// hasLedgerProblem reports whether the nodes show a problem that is more than a note.
+func hasLedgerProblem(all []diagnosis.Member) bool {
+	return slices.ContainsFunc(all, func(m diagnosis.Member) bool {
+		return m.Status.GetReason() != "" || len(diagnosis.LinkFaults(m.Status, time.Now())) > 0
+	}) || slices.ContainsFunc(admin.LedgerRightsProblems(all), func(p admin.Problem) bool { return !p.Notice })
+}
+
+// ledgerRights writes the problems with rights. They stand below all nodes, because some compare the nodes.
+func (p page) ledgerRights(all []diagnosis.Member) {
+	for i, problem := range admin.LedgerRightsProblems(all) {
+		if i == 0 {
+			say(p.w, "\nACLs")
+		}
+		problem.Summary = strings.TrimPrefix(problem.Address+": "+problem.Reason, ": ")
+		p.problem(problem)
+	}
 }
 
 // oneGroup is the error for nodes that have one name of a group, and different ids.
