@@ -174,6 +174,17 @@ func TestTracesOfFailedAppends(t *testing.T) {
 	recorder.AwaitTree(t, "append from stream | @n1 ERROR error.type=NOT_LEADER")
 }
 
+func TestTraceNamesAChangeOfTheMembers(t *testing.T) {
+	t.Parallel()
+	group, recorder := tracedGroup(t)
+	_, err := group[1].admin().ChangeMembers(requestByHeaders(t), &ledgerv1.ChangeMembersRequest{
+		Group: &ledgerv1.GroupRef{Name: "test"}, Kind: ledgerv1.ChangeKind_CHANGE_KIND_UPDATE, Id: "n2", Address: group[2].cfg.Listen,
+	})
+	wantReason(t, "a change at a follower", err, "NOT_LEADER")
+	recorder.AwaitTree(t,
+		"ChangeMembers | ERROR tandem.ledger.change=update tandem.peer.id=n2 tandem.peer.address="+group[2].cfg.Listen)
+}
+
 func TestTracesOfEventsIgnoreTheRatio(t *testing.T) {
 	t.Parallel()
 	group, recorder := tracedGroup(t)

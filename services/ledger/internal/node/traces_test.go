@@ -261,17 +261,23 @@ elect leader | @$A ~cause=silence ~previous_leader=$L ~leader=$A ~silence_ms=*
 		}
 		g.wantNoSpans() // One node is away for good, and asks for votes in vain.
 
+		const absence = 5 * time.Second
+		pass(absence)
 		g.isolate(g.first.id, false)
 		back := g.match(g.collect(), fmt.Sprintf(`
 follower returns | @$A tandem.peer.id=$L ~peer_last_index=2 ~last_index=43 ~term=*
+  wait for follower | tandem.peer.id=$L
   COMPARE | ~index=1 ~entry_term=* ~peer_index=1 ~peer_entry_term=* ~peer_last_index=2
   TRUNCATE | ~index=1 ~reset=false
     handle TRUNCATE | @$L
-      remove entries | ~entries=1 ~last_index=1
+      remove entries | ~entries=1 ~last_index=1 ~first_removed_index=2 ~last_removed_index=2
   catch up | ~first_index=2 ~last_index=43 ~entries=42 ~batches=* tandem.bytes=%d
     APPEND
       handle APPEND | @$L
         flush`, 42*48+len("new")+40*len(big)))
+		if lag := back.Named("follower returns")[0].Duration(); lag < absence {
+			t.Errorf("the return lasts %v, and the follower has lacked entries for more than %v", lag, absence)
+		}
 		if n := len(back.Named("APPEND")); n != 4 {
 			t.Errorf("the catch-up has %d APPEND spans, want 4", n)
 		}

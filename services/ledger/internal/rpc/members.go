@@ -3,6 +3,8 @@ package rpc
 import (
 	"context"
 
+	"go.opentelemetry.io/otel/trace"
+
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -43,6 +45,7 @@ func (s *Admin) ListMembers(
 func (s *Admin) ChangeMembers(
 	ctx context.Context, req *ledgerv1.ChangeMembersRequest,
 ) (*ledgerv1.ChangeMembersResponse, error) {
+	describeChange(trace.SpanFromContext(ctx), req)
 	// Also in mode audit: the address gets this node's token.
 	if err := authz.From(ctx).Strict().CheckSuper(); err != nil {
 		return nil, err

@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
@@ -19,6 +21,16 @@ func traceID(span trace.Span) string {
 		return ""
 	}
 	return span.SpanContext().TraceID().String()
+}
+
+// describeChange names a change of the members in the span of its call. The request has not been checked yet.
+func describeChange(span trace.Span, req *ledgerv1.ChangeMembersRequest) {
+	kind := strings.ToLower(strings.TrimPrefix(req.GetKind().String(), "CHANGE_KIND_"))
+	span.SetAttributes(attribute.String("tandem.ledger.change", kind),
+		attribute.String("tandem.peer.id", fmt.Sprintf("%.128s", req.GetId())))
+	if address := req.GetAddress(); address != "" {
+		span.SetAttributes(attribute.String("tandem.peer.address", fmt.Sprintf("%.300s", address)))
+	}
 }
 
 // startRequest starts the span of a stream's request, below the span that the request names. A stream may last for

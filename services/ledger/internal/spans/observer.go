@@ -23,6 +23,7 @@ type Observer struct {
 
 	state       consensus.SoftState
 	lastIndex   raft.Index
+	lastRemoved raft.Index // the last entry before the latest truncation
 	lastLeader  raft.NodeID
 	lastContact time.Time // with a leader, or the start of the node
 
@@ -92,7 +93,7 @@ func (o *Observer) Begin(r *consensus.Ready) {
 		return
 	}
 	if r.Truncation != nil {
-		o.lastIndex = r.Truncation.Last
+		o.lastRemoved, o.lastIndex = o.lastIndex, r.Truncation.Last
 		if b := &o.nextFlush; r.Truncation.Reset || o.lastIndex <= b.last-raft.Index(b.entries) {
 			b.finish(nil) // None of its entries is left, so that flush will not come.
 		}
@@ -130,7 +131,7 @@ func (o *Observer) Disk(step DiskStep, r *consensus.Ready, run func() error) err
 	}
 	began := time.Now()
 	err := run()
-	ended := o.showStep(o.awaitingDisk, string(step), began, err, step.attributes(r))
+	ended := o.showStep(o.awaitingDisk, string(step), began, err, o.attributesOf(step, r))
 	if step == Write {
 		for _, a := range o.appendsWithin(r.Entries[0].Index, o.lastIndex) {
 			a.written, a.stored = ended, ended
@@ -153,10 +154,15 @@ func (o *Observer) showStep(
 	return ended
 }
 
-func (step DiskStep) attributes(r *consensus.Ready) []attribute.KeyValue {
+func (o *Observer) attributesOf(step DiskStep, r *consensus.Ready) []attribute.KeyValue {
 	switch step {
 	case Truncate:
-		return []attribute.KeyValue{number(lastIndexKey, r.Truncation.Last), number(entriesKey, r.Truncation.Removed)}
+		t := r.Truncation
+		with := []attribute.KeyValue{number(lastIndexKey, t.Last), number(entriesKey, t.Removed)}
+		if t.Removed > 0 {
+			with = append(with, number(firstRemovedKey, o.lastRemoved-t.Removed+1), number(lastRemovedKey, o.lastRemoved))
+		}
+		return with
 	case Write:
 		return batchAttributes(r.Entries[0].Index, len(r.Entries), sizeOf(r.Entries))
 	default:

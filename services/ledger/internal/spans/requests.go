@@ -20,10 +20,12 @@ type peer struct {
 	requests []sentRequest // the oldest first
 
 	// The other fields last for one leadership of this node.
-	nextCommit raft.Index // the first entry whose commit was not sent yet
-	comparison comparison
-	returning  *followerReturn // nil if none is under way
-	stuckNonce uint64          // the nonce of the follower's process, if it has taken no entries since its return failed
+	nextCommit   raft.Index // the first entry whose commit was not sent yet
+	acknowledged raft.Index // the last entry that the follower has acknowledged
+	behindSince  time.Time  // since when it has lacked entries and acknowledged none; zero if it lacks none
+	comparison   comparison
+	returning    *followerReturn // nil if none is under way
+	stuckNonce   uint64          // the nonce of the follower's process, if it has taken no entries since its return failed
 }
 
 func (o *Observer) findPeer(id raft.NodeID) *peer {

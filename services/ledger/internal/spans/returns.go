@@ -43,6 +43,9 @@ type followerReturn struct {
 
 func (o *Observer) sendForReturn(out *outgoing) {
 	p := o.peer(out.To)
+	if p.behindSince.IsZero() && p.acknowledged < o.lastIndex {
+		p.behindSince = time.Now()
+	}
 	if out.Type == raft.Compare {
 		expected := o.lastIndex
 		if p.comparison.sent.IsZero() { // No follower can have the entry with which a new leader opens its term.
@@ -79,10 +82,12 @@ func (o *Observer) followReturn(p *peer, m *raft.Message) {
 		if m.Type == raft.AppendAnswer {
 			p.stuckNonce = 0
 		}
+		p.noteProgress(m.Index)
 		p.advanceReturn(m.Index)
 	case m.Type == raft.CompareAnswer && m.Seq == c.request.Seq && !c.answered:
 		c.answered = true
 		if m.Index == c.expected && m.End == c.expected && m.LogTerm == c.request.LogTerm {
+			p.noteProgress(m.Index)
 			p.advanceReturn(m.Index)
 		} else if mayBegin {
 			began := c.sent
@@ -98,9 +103,24 @@ func (o *Observer) followReturn(p *peer, m *raft.Message) {
 	}
 }
 
-func (o *Observer) beginReturn(p *peer, answer *raft.Message, at time.Time) trace.SpanContext {
-	span := o.startEvent(trace.SpanContext{}, "follower returns", at,
+func (p *peer) noteProgress(acknowledged raft.Index) {
+	if acknowledged > p.acknowledged {
+		p.acknowledged, p.behindSince = acknowledged, time.Time{}
+	}
+}
+
+// beginReturn begins the trace of a follower that was back at the given time. The trace reaches back to when the
+// follower fell behind, so that its length is the follower's lag.
+func (o *Observer) beginReturn(p *peer, answer *raft.Message, back time.Time) trace.SpanContext {
+	began, waited := back, !p.behindSince.IsZero() && p.behindSince.Before(back)
+	if waited {
+		began = p.behindSince
+	}
+	span := o.startEvent(trace.SpanContext{}, "follower returns", began,
 		peerKey.String(string(p.id)), number(peerLastIndexKey, answer.End), number(lastIndexKey, o.lastIndex))
+	if waited {
+		end(o.start(span.SpanContext(), "wait for follower", began, peerKey.String(string(p.id))), back, nil)
+	}
 	if e := o.election; e != nil { // The new leader may need this follower for its first commit.
 		span.AddLink(trace.Link{SpanContext: e.span.SpanContext()})
 	}

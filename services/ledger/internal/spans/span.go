@@ -22,6 +22,8 @@ const (
 	entryTermKey      = attribute.Key("tandem.ledger.entry_term")
 	firstIndexKey     = attribute.Key("tandem.ledger.first_index")
 	lastIndexKey      = attribute.Key("tandem.ledger.last_index")
+	firstRemovedKey   = attribute.Key("tandem.ledger.first_removed_index")
+	lastRemovedKey    = attribute.Key("tandem.ledger.last_removed_index")
 	commitIndexKey    = attribute.Key("tandem.ledger.commit_index")
 	entriesKey        = attribute.Key("tandem.ledger.entries")
 	batchesKey        = attribute.Key("tandem.ledger.batches")
