@@ -182,6 +182,25 @@ func TestTraceTellsASlowDiskFromASlowLink(t *testing.T) {
 	}
 }
 
+func TestTraceShowsHowFarASlaveLags(t *testing.T) {
+	t.Parallel()
+	spans := &spantest.Recorder{}
+	nodes := group(t, 2, exporting(spans, 1))
+	startInSync(t, nodes)
+	nodes[2].halt()
+	nodes[0].create("T")
+	created := time.Now()
+	spans.AwaitTree(t, "\nsave table | tandem.config.entry=T\n copy table | @node1")
+	absence := time.Since(created)
+	nodes[2].start()
+	trace := spans.AwaitTree(t, replicated("CreateTopic", entry.Topics, "T", "*"))
+	late := trace.Where(func(s spantest.Span) bool { return s.Process == "node2" })
+	if waited := late.Named("fetch table")[0].Start.Sub(late.Named("copy table")[0].Start); waited < absence {
+		t.Errorf("the copy has waited for %v, and the slave was away for %v:\n%s",
+			waited, absence, trace.Tree(spantest.Span.Details))
+	}
+}
+
 // fillDisk makes each write fail.
 func fillDisk(disk *memfs.FS) {
 	disk.SetHook(func(op memfs.Op) memfs.Action {

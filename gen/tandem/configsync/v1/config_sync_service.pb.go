@@ -10,6 +10,7 @@ import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -353,7 +354,9 @@ type CheckResponse struct {
 	// any role about offsets.
 	Lineages []*Lineage `protobuf:"bytes,5,rep,name=lineages,proto3" json:"lineages,omitempty"`
 	// The caller is among the node's peers, so the node polls it after `offsets_ahead`. Only with `lineages`.
-	PollsCaller   bool `protobuf:"varint,6,opt,name=polls_caller,json=pollsCaller,proto3" json:"polls_caller,omitempty"`
+	PollsCaller bool `protobuf:"varint,6,opt,name=polls_caller,json=pollsCaller,proto3" json:"polls_caller,omitempty"`
+	// When the node answered, by its own clock. The caller learns from it how the two clocks differ.
+	SendTime      *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=send_time,json=sendTime,proto3" json:"send_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -428,6 +431,13 @@ func (x *CheckResponse) GetPollsCaller() bool {
 		return x.PollsCaller
 	}
 	return false
+}
+
+func (x *CheckResponse) GetSendTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SendTime
+	}
+	return nil
 }
 
 // Lineage identifies the log of an epoch.
@@ -607,7 +617,9 @@ type TransferHeader struct {
 	Trace *TransferTrace `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
 	// How far the caller's storage must have the master's log before the caller takes the transfer, in bytes. It is set
 	// only for consumer offsets that go to a follower outside the master's peers, such as a standby.
-	LogEnd        int64 `protobuf:"varint,6,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
+	LogEnd int64 `protobuf:"varint,6,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
+	// When the node began to send the transfer, as in CheckResponse.
+	SendTime      *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=send_time,json=sendTime,proto3" json:"send_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -684,10 +696,17 @@ func (x *TransferHeader) GetLogEnd() int64 {
 	return 0
 }
 
+func (x *TransferHeader) GetSendTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SendTime
+	}
+	return nil
+}
+
 // TransferTrace lets a slave add its spans to the traces of the changes that it receives. No node stores it.
 type TransferTrace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 256 changes of the last minute, oldest first.
+	// At most 256 changes of the last 15 minutes, oldest first.
 	Changes []*TransferTrace_Change `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
 	// When the master began to send the transfer, by its own clock.
 	SendTime      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=send_time,json=sendTime,proto3" json:"send_time,omitempty"`
@@ -923,7 +942,9 @@ type TransferTrace_Change struct {
 	// The version with which the change was saved.
 	Version *DataVersion `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The name of the first entry that it has changed.
-	Entry         string `protobuf:"bytes,3,opt,name=entry,proto3" json:"entry,omitempty"`
+	Entry string `protobuf:"bytes,3,opt,name=entry,proto3" json:"entry,omitempty"`
+	// The time from the beginning of that save to `send_time`. If it is unset, the version's timestamp tells it.
+	Age           *durationpb.Duration `protobuf:"bytes,4,opt,name=age,proto3" json:"age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -979,11 +1000,18 @@ func (x *TransferTrace_Change) GetEntry() string {
 	return ""
 }
 
+func (x *TransferTrace_Change) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
 var File_tandem_configsync_v1_config_sync_service_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/config_sync_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xd8\x01\n" +
+	".tandem/configsync/v1/config_sync_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xd8\x01\n" +
 	"\x06Caller\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1004,14 +1032,15 @@ const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\x06result\x18\x02 \x01(\x0e2!.tandem.configsync.v1.CheckResultR\x06result\x12<\n" +
 	"\aversion\x18\x03 \x01(\v2\".tandem.configsync.v1.TableVersionR\aversion\x12\x14\n" +
 	"\x05delta\x18\x04 \x01(\fR\x05delta\x129\n" +
-	"\x05trace\x18\x05 \x01(\v2#.tandem.configsync.v1.TransferTraceR\x05trace\"\xed\x01\n" +
+	"\x05trace\x18\x05 \x01(\v2#.tandem.configsync.v1.TransferTraceR\x05trace\"\xa6\x02\n" +
 	"\rCheckResponse\x125\n" +
 	"\x05kinds\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.KindCheckR\x05kinds\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12\x18\n" +
 	"\aleading\x18\x03 \x01(\bR\aleading\x12\x17\n" +
 	"\anode_id\x18\x04 \x01(\x03R\x06nodeId\x129\n" +
 	"\blineages\x18\x05 \x03(\v2\x1d.tandem.configsync.v1.LineageR\blineages\x12!\n" +
-	"\fpolls_caller\x18\x06 \x01(\bR\vpollsCaller\"\x98\x01\n" +
+	"\fpolls_caller\x18\x06 \x01(\bR\vpollsCaller\x127\n" +
+	"\tsend_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\bsendTime\"\x98\x01\n" +
 	"\aLineage\x12;\n" +
 	"\x06epochs\x18\x01 \x03(\v2#.tandem.configsync.v1.Lineage.EpochR\x06epochs\x1aP\n" +
 	"\x05Epoch\x12\x14\n" +
@@ -1024,21 +1053,23 @@ const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\x04have\x18\x03 \x01(\v2\".tandem.configsync.v1.TableVersionR\x04have\"c\n" +
 	"\rFetchResponse\x12<\n" +
 	"\x06header\x18\x01 \x01(\v2$.tandem.configsync.v1.TransferHeaderR\x06header\x12\x14\n" +
-	"\x05chunk\x18\x02 \x01(\fR\x05chunk\"\xea\x01\n" +
+	"\x05chunk\x18\x02 \x01(\fR\x05chunk\"\xa3\x02\n" +
 	"\x0eTransferHeader\x12<\n" +
 	"\aversion\x18\x01 \x01(\v2\".tandem.configsync.v1.TableVersionR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12\x12\n" +
 	"\x04full\x18\x03 \x01(\bR\x04full\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x129\n" +
 	"\x05trace\x18\x05 \x01(\v2#.tandem.configsync.v1.TransferTraceR\x05trace\x12\x17\n" +
-	"\alog_end\x18\x06 \x01(\x03R\x06logEnd\"\x8e\x02\n" +
+	"\alog_end\x18\x06 \x01(\x03R\x06logEnd\x127\n" +
+	"\tsend_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\bsendTime\"\xbc\x02\n" +
 	"\rTransferTrace\x12D\n" +
 	"\achanges\x18\x01 \x03(\v2*.tandem.configsync.v1.TransferTrace.ChangeR\achanges\x127\n" +
-	"\tsend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bsendTime\x1a~\n" +
+	"\tsend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bsendTime\x1a\xab\x01\n" +
 	"\x06Change\x12!\n" +
 	"\ftrace_parent\x18\x01 \x01(\tR\vtraceParent\x12;\n" +
 	"\aversion\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\aversion\x12\x14\n" +
-	"\x05entry\x18\x03 \x01(\tR\x05entry\"\xac\x01\n" +
+	"\x05entry\x18\x03 \x01(\tR\x05entry\x12+\n" +
+	"\x03age\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\xac\x01\n" +
 	"\fWatchRequest\x124\n" +
 	"\x06caller\x18\x01 \x01(\v2\x1c.tandem.configsync.v1.CallerR\x06caller\x12.\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x126\n" +
@@ -1090,6 +1121,7 @@ var file_tandem_configsync_v1_config_sync_service_proto_goTypes = []any{
 	(Kind)(0),                     // 15: tandem.configsync.v1.Kind
 	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
 	(*DataVersion)(nil),           // 17: tandem.configsync.v1.DataVersion
+	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_config_sync_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.configsync.v1.CheckRequest.caller:type_name -> tandem.configsync.v1.Caller
@@ -1100,31 +1132,34 @@ var file_tandem_configsync_v1_config_sync_service_proto_depIdxs = []int32{
 	9,  // 5: tandem.configsync.v1.KindCheck.trace:type_name -> tandem.configsync.v1.TransferTrace
 	3,  // 6: tandem.configsync.v1.CheckResponse.kinds:type_name -> tandem.configsync.v1.KindCheck
 	5,  // 7: tandem.configsync.v1.CheckResponse.lineages:type_name -> tandem.configsync.v1.Lineage
-	12, // 8: tandem.configsync.v1.Lineage.epochs:type_name -> tandem.configsync.v1.Lineage.Epoch
-	1,  // 9: tandem.configsync.v1.FetchRequest.caller:type_name -> tandem.configsync.v1.Caller
-	15, // 10: tandem.configsync.v1.FetchRequest.kind:type_name -> tandem.configsync.v1.Kind
-	14, // 11: tandem.configsync.v1.FetchRequest.have:type_name -> tandem.configsync.v1.TableVersion
-	8,  // 12: tandem.configsync.v1.FetchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
-	14, // 13: tandem.configsync.v1.TransferHeader.version:type_name -> tandem.configsync.v1.TableVersion
-	9,  // 14: tandem.configsync.v1.TransferHeader.trace:type_name -> tandem.configsync.v1.TransferTrace
-	13, // 15: tandem.configsync.v1.TransferTrace.changes:type_name -> tandem.configsync.v1.TransferTrace.Change
-	16, // 16: tandem.configsync.v1.TransferTrace.send_time:type_name -> google.protobuf.Timestamp
-	1,  // 17: tandem.configsync.v1.WatchRequest.caller:type_name -> tandem.configsync.v1.Caller
-	15, // 18: tandem.configsync.v1.WatchRequest.kind:type_name -> tandem.configsync.v1.Kind
-	14, // 19: tandem.configsync.v1.WatchRequest.have:type_name -> tandem.configsync.v1.TableVersion
-	8,  // 20: tandem.configsync.v1.WatchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
-	17, // 21: tandem.configsync.v1.TransferTrace.Change.version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 22: tandem.configsync.v1.ConfigSyncService.Check:input_type -> tandem.configsync.v1.CheckRequest
-	6,  // 23: tandem.configsync.v1.ConfigSyncService.Fetch:input_type -> tandem.configsync.v1.FetchRequest
-	10, // 24: tandem.configsync.v1.ConfigSyncService.Watch:input_type -> tandem.configsync.v1.WatchRequest
-	4,  // 25: tandem.configsync.v1.ConfigSyncService.Check:output_type -> tandem.configsync.v1.CheckResponse
-	7,  // 26: tandem.configsync.v1.ConfigSyncService.Fetch:output_type -> tandem.configsync.v1.FetchResponse
-	11, // 27: tandem.configsync.v1.ConfigSyncService.Watch:output_type -> tandem.configsync.v1.WatchResponse
-	25, // [25:28] is the sub-list for method output_type
-	22, // [22:25] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	16, // 8: tandem.configsync.v1.CheckResponse.send_time:type_name -> google.protobuf.Timestamp
+	12, // 9: tandem.configsync.v1.Lineage.epochs:type_name -> tandem.configsync.v1.Lineage.Epoch
+	1,  // 10: tandem.configsync.v1.FetchRequest.caller:type_name -> tandem.configsync.v1.Caller
+	15, // 11: tandem.configsync.v1.FetchRequest.kind:type_name -> tandem.configsync.v1.Kind
+	14, // 12: tandem.configsync.v1.FetchRequest.have:type_name -> tandem.configsync.v1.TableVersion
+	8,  // 13: tandem.configsync.v1.FetchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
+	14, // 14: tandem.configsync.v1.TransferHeader.version:type_name -> tandem.configsync.v1.TableVersion
+	9,  // 15: tandem.configsync.v1.TransferHeader.trace:type_name -> tandem.configsync.v1.TransferTrace
+	16, // 16: tandem.configsync.v1.TransferHeader.send_time:type_name -> google.protobuf.Timestamp
+	13, // 17: tandem.configsync.v1.TransferTrace.changes:type_name -> tandem.configsync.v1.TransferTrace.Change
+	16, // 18: tandem.configsync.v1.TransferTrace.send_time:type_name -> google.protobuf.Timestamp
+	1,  // 19: tandem.configsync.v1.WatchRequest.caller:type_name -> tandem.configsync.v1.Caller
+	15, // 20: tandem.configsync.v1.WatchRequest.kind:type_name -> tandem.configsync.v1.Kind
+	14, // 21: tandem.configsync.v1.WatchRequest.have:type_name -> tandem.configsync.v1.TableVersion
+	8,  // 22: tandem.configsync.v1.WatchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
+	17, // 23: tandem.configsync.v1.TransferTrace.Change.version:type_name -> tandem.configsync.v1.DataVersion
+	18, // 24: tandem.configsync.v1.TransferTrace.Change.age:type_name -> google.protobuf.Duration
+	2,  // 25: tandem.configsync.v1.ConfigSyncService.Check:input_type -> tandem.configsync.v1.CheckRequest
+	6,  // 26: tandem.configsync.v1.ConfigSyncService.Fetch:input_type -> tandem.configsync.v1.FetchRequest
+	10, // 27: tandem.configsync.v1.ConfigSyncService.Watch:input_type -> tandem.configsync.v1.WatchRequest
+	4,  // 28: tandem.configsync.v1.ConfigSyncService.Check:output_type -> tandem.configsync.v1.CheckResponse
+	7,  // 29: tandem.configsync.v1.ConfigSyncService.Fetch:output_type -> tandem.configsync.v1.FetchResponse
+	11, // 30: tandem.configsync.v1.ConfigSyncService.Watch:output_type -> tandem.configsync.v1.WatchResponse
+	28, // [28:31] is the sub-list for method output_type
+	25, // [25:28] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_config_sync_service_proto_init() }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -164,6 +165,7 @@ func (s *SyncService) Check(ctx context.Context, req *configsyncv1.CheckRequest)
 	if req.GetOffsetsAhead() && resp.GetLeading() {
 		s.peers.PollSoon(c.GetAddress())
 	}
+	resp.SendTime = timestamppb.Now()
 	return resp, nil
 }
 
@@ -266,7 +268,8 @@ func (s *SyncService) prepareTransfer(k entry.Kind, have *configsyncv1.TableVers
 			Kind: syncer.KindToProto(k), DataVersion: syncer.VersionToProto(r.Version), Sum: r.TableHash,
 		},
 		Full: r.Full, Unchanged: r.Unchanged, Epoch: epoch,
-		Trace: syncer.ChangeTraceToProto(s.tables.SampledChanges(k, version, r.Version), time.Now()),
+		Trace:    syncer.ChangeTraceToProto(s.tables.SampledChanges(k, version, r.Version), time.Now()),
+		SendTime: timestamppb.Now(),
 	}
 	return h, r.Chunks, nil
 }

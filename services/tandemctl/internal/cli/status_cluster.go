@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -87,7 +89,7 @@ func (p page) brokerGroup(b *adminv1.BrokerGroupStatus) {
 		storages = append(storages, storageRow(s))
 	}
 	for _, n := range b.GetConfigSyncs() {
-		configSyncs = append(configSyncs, configSyncRow(n))
+		configSyncs = append(configSyncs, configSyncRow(n, b.GetConfigSyncs()))
 	}
 	if len(storages) > 0 {
 		p.rows([]string{"STORAGE", "ID", "ROLE", "STATE", "EPOCH", "WRITTEN", "LAG", "DISK FREE", "VERSION"}, storages...)
@@ -128,7 +130,34 @@ func storageRow(v *adminv1.StorageStatus) []string {
 	}
 }
 
-func configSyncRow(n *adminv1.ConfigSyncStatus) []string {
+// lacksChanges reports whether a master has topics or consumer groups of a later version than a slave. The slave itself
+// knows only that its last comparison went well. Offsets do not count, because they change all the time.
+func lacksChanges(slave, master *configsyncv1.StatusResponse) bool {
+	for _, own := range slave.GetKinds() {
+		for _, other := range master.GetKinds() {
+			k, have, want := own.GetKind(), own.GetVersion().GetDataVersion(), other.GetVersion().GetDataVersion()
+			counts := k == configsyncv1.Kind_KIND_TOPICS || k == configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS
+			order := cmp.Or(cmp.Compare(have.GetStateVersion(), want.GetStateVersion()),
+				cmp.Compare(have.GetCounter(), want.GetCounter()))
+			if counts && k == other.GetKind() && order < 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func configSyncState(n *adminv1.ConfigSyncStatus, group []*adminv1.ConfigSyncStatus) string {
+	ahead := func(other *adminv1.ConfigSyncStatus) bool {
+		return other.GetReport().GetMaster() && lacksChanges(n.GetReport(), other.GetReport())
+	}
+	if n.GetState() == configsyncv1.SyncState_SYNC_STATE_IN_SYNC && slices.ContainsFunc(group, ahead) {
+		return "behind"
+	}
+	return syncName(n.GetState())
+}
+
+func configSyncRow(n *adminv1.ConfigSyncStatus, group []*adminv1.ConfigSyncStatus) []string {
 	s := n.GetReport()
 	if n.GetFailure() != nil {
 		return []string{n.GetAddress(), "-", "-", notReached, "-", "-", "-"}
@@ -141,7 +170,7 @@ func configSyncRow(n *adminv1.ConfigSyncStatus) []string {
 		entries[k.GetKind()] = k.GetVersion().GetEntries()
 	}
 	return []string{
-		n.GetAddress(), itoa(s.GetNodeId()), role, syncName(n.GetState()), itoa(s.GetEpoch()),
+		n.GetAddress(), itoa(s.GetNodeId()), role, configSyncState(n, group), itoa(s.GetEpoch()),
 		itoa(entries[configsyncv1.Kind_KIND_TOPICS]), itoa(entries[configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS]),
 	}
 }

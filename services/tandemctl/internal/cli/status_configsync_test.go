@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
@@ -39,6 +41,32 @@ func TestStatusNamesAConfigSyncNodeThatFails(t *testing.T) {
 		s.OnStatus(func(st *storagev1.StatusResponse) { proto.Reset(st); proto.Merge(st, tc.st) })
 		if r := ctl(t, s.Addr(), "", "status"); r.code != tc.code || !strings.Contains(r.out, tc.shown) {
 			t.Errorf("%q: %+v", tc.shown, r)
+		}
+	}
+}
+
+func TestStatusDoesNotCallASlaveThatLacksChangesInSync(t *testing.T) {
+	node := func(master bool, k configsyncv1.Kind, epoch, counter int64) *adminv1.ConfigSyncStatus {
+		version := &configsyncv1.TableVersion{DataVersion: &configsyncv1.DataVersion{StateVersion: epoch, Counter: counter}}
+		return &adminv1.ConfigSyncStatus{
+			State:  configsyncv1.SyncState_SYNC_STATE_IN_SYNC,
+			Report: &configsyncv1.StatusResponse{Master: master, Kinds: []*configsyncv1.KindStatus{{Kind: k, Version: version}}},
+		}
+	}
+	for _, tc := range []struct {
+		kind           configsyncv1.Kind
+		epoch, counter int64
+		want           string
+	}{
+		{configsyncv1.Kind_KIND_TOPICS, 2, 10, "in sync"},
+		{configsyncv1.Kind_KIND_TOPICS, 2, 11, "in sync"}, // The master was asked first.
+		{configsyncv1.Kind_KIND_TOPICS, 2, 5, "behind"},
+		{configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS, 1, 12, "behind"},
+		{configsyncv1.Kind_KIND_CONSUMER_OFFSETS, 2, 5, "in sync"},
+	} {
+		slave := node(false, tc.kind, tc.epoch, tc.counter)
+		if row := configSyncRow(slave, []*adminv1.ConfigSyncStatus{node(true, tc.kind, 2, 10), slave}); row[3] != tc.want {
+			t.Errorf("%+v: %q", tc, row)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package syncer
 import (
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -93,8 +94,9 @@ func ChangeTraceToProto(changes []tabletrace.SampledChange, sent time.Time) *con
 	}
 	out := &configsyncv1.TransferTrace{SendTime: timestamppb.New(sent)}
 	for _, c := range changes {
-		out.Changes = append(out.Changes,
-			&configsyncv1.TransferTrace_Change{TraceParent: c.TraceParent, Version: VersionToProto(c.Version), Entry: c.EntryKey})
+		out.Changes = append(out.Changes, &configsyncv1.TransferTrace_Change{
+			TraceParent: c.TraceParent, Version: VersionToProto(c.Version), Entry: c.EntryKey, Age: durationpb.New(c.Age),
+		})
 	}
 	return out
 }
@@ -105,7 +107,20 @@ func changeTraceFromProto(t *configsyncv1.TransferTrace) []tabletrace.SampledCha
 	for i, c := range t.GetChanges()[:len(out)] {
 		out[i] = tabletrace.SampledChange{
 			TraceParent: c.GetTraceParent(), Version: VersionFromProto(c.GetVersion()), EntryKey: c.GetEntry(),
+			Age: ageOf(c, t.GetSendTime().AsTime()),
 		}
 	}
 	return out
+}
+
+// ageOf returns how old a change was when the master sent it, or 0 if the master's times make no sense.
+func ageOf(c *configsyncv1.TransferTrace_Change, sent time.Time) time.Duration {
+	age := c.GetAge().AsDuration()
+	if c.GetAge() == nil { // The master is of release 8 or earlier. Both of these times are from its clock.
+		age = sent.Sub(time.UnixMilli(c.GetVersion().GetTimestamp() + 1))
+	}
+	if age < 0 || age > tabletrace.MaxAge {
+		return 0
+	}
+	return age
 }

@@ -43,6 +43,7 @@ type session struct {
 	// applied already. The Watch stream delivers the same changes oldest first, so each waits only for its own
 	// messages.
 	offsetsMayWaitForLog atomic.Bool
+	clock                masterClock
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
@@ -167,6 +168,7 @@ func (se *session) runRound(ctx context.Context) error {
 		}
 		return err
 	}
+	se.clock.learn(resp.GetSendTime(), asked, time.Now())
 	var all sync.WaitGroup
 	for _, k := range entry.Kinds() {
 		i := slices.IndexFunc(resp.GetKinds(),

@@ -19,6 +19,7 @@ type transferStats struct {
 	askedFull      bool
 	localWasBroken bool // The local table was not complete.
 	header         *configsyncv1.TransferHeader
+	clock          *masterClock // It is nil outside a session.
 }
 
 // newTransferStats begins the measurement of a transfer.
@@ -28,7 +29,7 @@ func (se *session) newTransferStats(k entry.Kind, askedFull bool) *transferStats
 		Transfer: tabletrace.Transfer{
 			Kind: k, MasterAddr: se.masterAddr, FromVersion: tables.Snapshot(k).Version(), Began: time.Now(),
 		},
-		askedFull: askedFull, localWasBroken: tables.CheckComplete(k) != nil,
+		askedFull: askedFull, localWasBroken: tables.CheckComplete(k) != nil, clock: &se.clock,
 	}
 }
 
@@ -42,16 +43,28 @@ func (m *transferStats) measuringRecv(recv func() (transferPart, error)) func() 
 		m.Bytes += len(p.GetChunk())
 		if m.header == nil {
 			m.header, m.ToVersion = p.GetHeader(), VersionFromProto(p.GetHeader().GetVersion().GetDataVersion())
-			if m.pushedByMaster {
-				m.Began = pushStartTime(m.header.GetTrace(), m.Began, time.Now())
+			if m.clock != nil {
+				m.noteSending(time.Now())
 			}
 		}
 		return p, nil
 	}
 }
 
-// pushStartTime returns when the fetch of a pushed transfer began. The master's time of sending makes a slow link
-// visible. It counts only within this node's wait, as clocks differ, and as a slow save before is no slow link.
+// noteSending works out when the master sent the header that has arrived. The fetch of a pushed transfer begins then,
+// which makes a slow link visible, but not before this node's wait, as a slow save before is no slow link.
+func (m *transferStats) noteSending(arrived time.Time) {
+	if !m.pushedByMaster {
+		m.clock.learn(m.header.GetSendTime(), m.Began, arrived)
+	}
+	m.SentAt = m.clock.sentAt(m.header.GetTrace(), m.Began, arrived)
+	if m.pushedByMaster && m.SentAt.After(m.Began) {
+		m.Began = m.SentAt
+	}
+}
+
+// pushStartTime returns when a master sent a transfer, if it is unknown how the clocks differ. The master's time of
+// sending then counts only within this node's wait.
 // That wait says nothing if this node's clock was set back meanwhile.
 func pushStartTime(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) time.Time {
 	switch sent := t.GetSendTime().AsTime(); {

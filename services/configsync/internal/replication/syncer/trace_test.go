@@ -30,6 +30,30 @@ func TestFetchBeginsWithItsArrivalAfterTheClockWasSetBack(t *testing.T) {
 	}
 }
 
+func TestTimeOfSendingIsConvertedFromTheMastersClock(t *testing.T) {
+	for _, ahead := range []int64{-3600, -5, 0, 5, 3600} {
+		masters := func(local int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: local + ahead} }
+		var clock masterClock
+		clock.learn(masters(10000), time.Unix(10000, 0), time.Unix(10000, 0))
+		for _, sent := range []int64{10005, 10020} { // The first has waited in a buffer, and the second has not.
+			trace := &configsyncv1.TransferTrace{SendTime: masters(sent)}
+			if got := clock.sentAt(trace, time.Unix(10010, 0), time.Unix(10020, 0)).Unix(); got != sent {
+				t.Errorf("with a master that is %d s ahead, a transfer was sent at %d, want %d", ahead, got, sent)
+			}
+		}
+	}
+}
+
+func TestAgeOfAChangeAtAMasterOfRelease8(t *testing.T) {
+	const sent = 1_000_000_000
+	for saved, want := range map[int64]time.Duration{sent - 8001: 8 * time.Second, sent + 5000: 0, 0: 0} {
+		change := &configsyncv1.TransferTrace_Change{Version: &configsyncv1.DataVersion{Timestamp: saved}}
+		if got := ageOf(change, time.UnixMilli(sent)); got != want {
+			t.Errorf("a change of the time %d is %v old, want %v", saved, got, want)
+		}
+	}
+}
+
 func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	spans := &spantest.Recorder{}
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)

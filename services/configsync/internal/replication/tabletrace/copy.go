@@ -34,17 +34,23 @@ type Transfer struct {
 	FullCopyReason         FullCopyReason // It is empty for a delta.
 
 	Began, Ended time.Time
+	SentAt       time.Time // when the master sent it, by this node's clock; it may have waited in a buffer until Began
 	FetchedAt    time.Time // It is zero if the fetch has failed.
 	Err          error
 }
 
-// RecordChange adds the spans of a copy to the trace of a change that it has brought.
+// RecordChange adds the spans of a copy to the trace of a change that it has brought. They begin at the change, so
+// that their length is the slave's lag.
 func (t Tracer) RecordChange(ctx context.Context, c Transfer, change SampledChange) {
 	var about []attribute.KeyValue
 	if change.EntryKey != "" {
 		about = append(about, EntryKey.String(change.EntryKey))
 	}
-	t.recordTransfer(tracing.WithParent(tracing.Untraced(ctx), change.TraceParent), c, about...)
+	began := c.SentAt.Add(-change.Age)
+	if began.After(c.Began) { // The slave had asked before the change.
+		began = c.Began
+	}
+	t.recordTransfer(tracing.WithParent(tracing.Untraced(ctx), change.TraceParent), began, c, about...)
 }
 
 // RecordFullSync records copies of complete tables as one rare event. It records nothing if there are none.
@@ -58,16 +64,16 @@ func (t Tracer) RecordFullSync(ctx context.Context, copies []Transfer) {
 	var bytes int
 	var err error
 	for _, c := range copies {
-		t.recordTransfer(ctx, c)
+		t.recordTransfer(ctx, c.Began, c)
 		bytes, err = bytes+c.Bytes, cmp.Or(err, c.Err)
 	}
 	span.SetAttributes(BytesKey.Int(bytes))
 	tracing.End(span, err, tracing.EndTime(span, last.Ended))
 }
 
-func (t Tracer) recordTransfer(ctx context.Context, c Transfer, about ...attribute.KeyValue) {
+func (t Tracer) recordTransfer(ctx context.Context, began time.Time, c Transfer, about ...attribute.KeyValue) {
 	about = append(about, TableAttr(c.Kind), VersionAttr(c.ToVersion))
-	ctx, span := t.StartStepAt(ctx, c.Began, "copy table", about...)
+	ctx, span := t.StartStepAt(ctx, began, "copy table", about...)
 	if !c.FromVersion.IsZero() {
 		span.SetAttributes(attribute.Stringer("tandem.config.previous_version", c.FromVersion))
 	}

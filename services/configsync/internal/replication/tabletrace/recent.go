@@ -11,8 +11,8 @@ import (
 const (
 	// MaxChanges bounds the sampled changes of one table that a node remembers, or takes from a transfer.
 	MaxChanges = 256
-	// maxAge keeps a slave that returns late from adding spans to traces that ended long ago.
-	maxAge = time.Minute
+	// MaxAge keeps a slave that returns late from adding spans to traces that ended long ago.
+	MaxAge = 15 * time.Minute
 )
 
 // SampledChange is a saved change whose trace is recorded.
@@ -20,6 +20,7 @@ type SampledChange struct {
 	TraceParent string        // the span of the master's save, as a W3C traceparent
 	Version     entry.Version // the version with which it was saved
 	EntryKey    string        // the first entry that it has changed, if there is one
+	Age         time.Duration // from the beginning of the save to the sending of the transfer
 }
 
 // RecentChanges remembers the newest sampled changes of one table. Its zero value is ready, and all methods may be
@@ -57,7 +58,8 @@ func (r *RecentChanges) BetweenVersions(from, to entry.Version) []SampledChange 
 	defer r.mu.Unlock()
 	var found []SampledChange
 	for _, c := range r.changes {
-		if c.Version.Compare(from) > 0 && c.Version.Compare(to) <= 0 && time.Since(c.addedAt) < maxAge {
+		c.Age = time.Since(c.addedAt)
+		if c.Version.Compare(from) > 0 && c.Version.Compare(to) <= 0 && c.Age < MaxAge {
 			found = append(found, c.SampledChange)
 		}
 	}

@@ -21,7 +21,7 @@ func TestRecentIsBoundedInSizeAndAge(t *testing.T) {
 		if got := r.BetweenVersions(version(998), version(999)); len(got) != 1 || got[0].Version != version(999) {
 			t.Errorf("the transfer of version 999 has %v", got)
 		}
-		<-time.After(maxAge)
+		<-time.After(MaxAge)
 		if got := r.BetweenVersions(version(0), version(1000)); len(got) > 0 {
 			t.Errorf("%d old changes are still sent", len(got))
 		}
