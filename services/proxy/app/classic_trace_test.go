@@ -1,6 +1,7 @@
 package app
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
@@ -21,10 +22,14 @@ func TestAClassicSendIsFoundByItsIDInTheApplicationsTrace(t *testing.T) {
 	ctx, order := spans.Provider("shop").Tracer("").Start(t.Context(), "order")
 	r.classic().put("traced", "UNIQ_KEY="+id, "traceparent="+tracing.Parent(ctx))
 	order.End()
-	spans.AwaitTree(t, `
+	trace := spans.AwaitTree(t, `
 		order | @shop
 		  SendMessage | @proxy rpc.system.name=remoting network.protocol.name=remoting messaging.message.id=`+id+`
-		    put `+r.name.GetName()+` | messaging.system=rocketmq messaging.message.id=`+id)
+		    put `+r.name.GetName()+` | messaging.system=rocketmq messaging.message.id=`+id+`
+		      Put | @proxy rpc.response.status_code=OK`)
+	if all := trace.Tree(spantest.Span.Details); strings.Count(all, "messaging.operation.type:send") != 1 {
+		t.Errorf("a send does not have exactly one span of the type send:\n%s", all)
+	}
 }
 
 func TestAClassicSendThatTheProxyRefusesHasAnErrorSpan(t *testing.T) {

@@ -100,7 +100,7 @@ func notifyListeners(tries []*Try) {
 	from := 0
 	for i, t := range tries {
 		if t.span != nil {
-			tracing.End(t.span, t.err)
+			sendgroup.EndSpan(t.span, t.err)
 		}
 		if i+1 == len(tries) || tries[i+1].listener != t.listener {
 			t.listener.Tried(tries[from : i+1])

@@ -6,9 +6,12 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/genproto/googleapis/rpc/code"
+	"google.golang.org/grpc/status"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -99,4 +102,10 @@ func (s *Send) StartSpan(
 	return tracing.StartStep(ctx, from.Tracer(scope), method,
 		trace.WithSpanKind(side),
 		trace.WithAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", method)))
+}
+
+// EndSpan ends a span of StartSpan with the status code that the released method would have returned.
+func EndSpan(span trace.Span, err error) {
+	span.SetAttributes(attribute.Stringer("rpc.response.status_code", code.Code(status.Code(grpcx.ToStatus(err)))))
+	tracing.End(span, err)
 }

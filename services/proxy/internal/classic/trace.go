@@ -43,7 +43,7 @@ func (x *pendingSend) endSpan(a Answer, err error) {
 		return
 	}
 	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
-		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
+		attribute.String("messaging.operation.name", "send"),
 		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendFieldNames().topic))),
 		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())))
 	EndSpan(span, a, err)

@@ -64,11 +64,12 @@ func (s *Server) startStep(ctx context.Context, traceParent, step string, sub co
 	return span
 }
 
-// describeSend adds OpenTelemetry's attributes of messaging to the span of a send.
+// describeSend adds OpenTelemetry's attributes of messaging to the span of a send. Only the span of the put has the
+// operation type, so that a query counts each send once.
 func describeSend(span trace.Span, first *v2.Message) {
 	if span.IsRecording() {
 		span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
-			attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
+			attribute.String("messaging.operation.name", "send"),
 			attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", first.GetTopic().GetName())),
 			attribute.String("messaging.message.id", fmt.Sprintf("%.128s", first.GetSystemProperties().GetMessageId())))
 		annotate(span, first.GetTopic(), first.GetSystemProperties().GetMessageGroup())

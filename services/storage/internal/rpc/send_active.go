@@ -92,7 +92,7 @@ func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
 	a.call.End(o.Err)
 	if a.span != nil {
 		linkTrace(a.Context, a.count == 1, o.Results...)
-		tracing.End(a.span, o.Err)
+		sendgroup.EndSpan(a.span, o.Err)
 	}
 	if errors.Is(a.Err, store.ErrNoRoom) {
 		o.Err = sendgroup.ErrNoRoom

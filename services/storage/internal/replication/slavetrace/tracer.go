@@ -3,6 +3,7 @@ package slavetrace
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"sync"
 	"time"
 
@@ -89,7 +90,7 @@ func (t *Tracer) TraceRecord(offset int64, v *record.View) {
 	began, topic := earlier(stored, at.received), string(v.Topic)
 	ctx, span := t.tracer.Start(ctx, "slave append", trace.WithTimestamp(began), trace.WithAttributes(
 		attribute.Int64("tandem.offset", offset), attribute.String("messaging.destination.name", topic),
-		attribute.Int64("tandem.node.id", t.nodeID), attribute.Int("tandem.bytes", int(v.Size)),
+		attribute.String("tandem.node.id", strconv.FormatInt(t.nodeID, 10)), attribute.Int("tandem.bytes", int(v.Size)),
 		// Queries may still use these released names.
 		attribute.Int64("offset", offset), attribute.String("topic", topic), attribute.Int64("node_id", t.nodeID)))
 	receiving := t.addSpan(ctx, "receive", began, at.received)
