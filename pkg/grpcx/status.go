@@ -304,7 +304,7 @@ func connectionRemedy(s string, t TLS) string {
 		{"bad certificate", foreignCert},
 		{"unknown certificate authority", foreignCert},
 		{"x509:", "check caFile and the name that the server's certificate was made for"},
-		{"looked like an HTTP/1.1 header", "it is an HTTP port, such as telemetry.debugListen: name the gRPC one (listen, 10911)"},
+		{"looked like an HTTP/1.1 header", "it is an HTTP port, such as telemetry.debugListen: name the gRPC one (listen)"},
 		{"error reading server preface", hangup},
 	} {
 		if strings.Contains(s, r.text) {

@@ -21,6 +21,9 @@ func (r *Replica) NewID(ctx context.Context) (string, error) {
 }
 
 func (r *Replica) newID(ctx context.Context) (commandID, error) {
+	if err := r.stopped(); err != nil {
+		return commandID{}, err
+	}
 	committed, known := r.recent.load()
 	if !known {
 		bounds, err := r.bounds(ctx)
@@ -47,9 +50,9 @@ func (r *Replica) bounds(ctx context.Context) (*ledger.Bounds, error) {
 // A command is applied at most once for each id, however often and at whichever replicas it is submitted. A later
 // Submit with that id gets the first result, whatever its command is.
 //
-// With ledger.ErrAppendUnknown, the command may be applied now or later: submit it again with the same id, which the
-// error's metadata also has as "id". With ErrForgotten, it may have been applied earlier. With any other error, this
-// call has not applied it.
+// With ledger.ErrAppendUnknown, the command may be applied now or later. Submit it again with the same id, and never
+// with an empty one; the error's metadata has that id as "id". With ErrForgotten, the command may have been applied
+// earlier. With any other error, this call has not applied it.
 func (r *Replica) Submit(ctx context.Context, id string, command []byte) ([]byte, error) {
 	if err := r.stopped(); err != nil {
 		return nil, err
@@ -75,7 +78,8 @@ func (r *Replica) Submit(ctx context.Context, id string, command []byte) ([]byte
 		return waiting.outcome.forCaller()
 	case maybeStored:
 		return nil, ledger.ErrAppendUnknown.WithMsg("it is not known whether the command is applied").
-			WithRemedy("submit it again with the same id").With("id", key).Wrap(err)
+			WithRemedy("submit it again with the id %s; with an empty or new id it may be applied twice", key).
+			With("id", key).Wrap(err)
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument:
 		return nil, errdefs.Invalid("command", "does not fit into an entry with its id of %d bytes", idSize).Wrap(err)
 	}
@@ -106,9 +110,12 @@ func (r *Replica) await(ctx context.Context, w *waiter) error {
 //
 // With ledger.Linearizable, the state contains every command whose Submit had returned at any replica before the call.
 // Read then needs a majority of the ledger's members, and waits through outages until ctx ends. With ledger.Local, f
-// gets the state as it is, which may be old.
+// gets the state as it is, which may be old. A replica that has started without a snapshot first catches up once.
 func (r *Replica) Read(ctx context.Context, how ledger.Consistency, f func()) error {
 	if err := r.next.Wait(ctx, 0); err != nil {
+		return err
+	}
+	if err := r.next.Wait(ctx, r.readableFrom.Load()); err != nil {
 		return err
 	}
 	for pauses := newPauses(); ; {

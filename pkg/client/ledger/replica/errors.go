@@ -33,8 +33,8 @@ var (
 var (
 	errResultForgotten = ErrForgotten.WithMsg("the command was applied, but its result is no longer recorded").
 				WithRemedy("do not submit it again")
-	errForeignID = errdefs.Invalid("id", "was not made for this ledger; the command was not applied").
-			WithRemedy("use an id from NewID")
+	errForeignID = errdefs.Invalid("id", "is of another ledger, or from before a recovery; the command was not applied").
+			WithRemedy("submit the command only with a new id from now on")
 	errDamaged = errdefs.New(errdefs.DataLoss, "SNAPSHOT_DAMAGED", "the snapshot is incomplete or damaged")
 	errNewer   = errdefs.New(errdefs.FailedPrecondition, "NEWER_FORMAT",
 		"a newer version of the package replica has written this entry").WithRemedy("upgrade this replica")

@@ -77,10 +77,15 @@ type folder struct {
 
 // lock creates the directory if it is missing, and keeps other replicas out of it.
 func (d folder) lock() (io.Closer, error) {
-	if err := durable.MkdirAll(d.fs, d.dir); err != nil {
-		return nil, err
+	var lock io.Closer
+	err := durable.MkdirAll(d.fs, d.dir)
+	if err == nil {
+		lock, err = durable.Lock(d.fs, filepath.Join(d.dir, "lock"))
 	}
-	return durable.Lock(d.fs, filepath.Join(d.dir, "lock"))
+	if err != nil {
+		return nil, fmt.Errorf("Options.Dir must be a writable directory of this replica alone: %w", err)
+	}
+	return lock, nil
 }
 
 func (d folder) path(mark int64) string {
@@ -100,7 +105,7 @@ func (d folder) marks() ([]int64, error) {
 	return marks, err
 }
 
-// write makes a file of what fill writes. The file is durable only after keep. The size is also given with an error.
+// write makes a file of what fill writes. The file is durable only after keep.
 func (d folder) write(position ledger.Position, fill func(*bufio.Writer) error) (size int64, _ error) {
 	path := d.path(position.Next - 1)
 	file, err := d.fs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -122,8 +127,9 @@ func (d folder) write(position ledger.Position, fill func(*bufio.Writer) error) 
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
 		_ = d.fs.Remove(path) // A file without a trailer is never used.
+		return 0, err
 	}
-	return content.size, err
+	return content.size, nil
 }
 
 // keep makes a file durable, and then removes the older ones.

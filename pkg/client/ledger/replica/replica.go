@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -21,7 +22,7 @@ import (
 type Machine interface {
 	// Apply changes the state, and returns the command's result. Its effect and its result may depend only on the state
 	// and the command, and not on a clock, on random numbers or on the order of a map. A command that is malformed or
-	// refused gets a result that says so. Apply may keep the command's bytes.
+	// refused gets a result that says so. Apply may keep the command's bytes. A panic would end every replica.
 	Apply(command []byte) (result []byte)
 	// Snapshot writes the whole state, without changing it. The writer is a buffered local file. Commands and
 	// linearizable reads wait until Snapshot returns.
@@ -46,8 +47,12 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// entryOverhead is about what an entry takes on a member's disk besides its body, in bytes.
-const entryOverhead = 112
+const (
+	// entryOverhead is about what an entry takes on a member's disk besides its body, in bytes.
+	entryOverhead = 112
+	// warningInterval is the least time between two warnings of an outage.
+	warningInterval = 10 * time.Second
+)
 
 // Replica applies the commands of a ledger to a Machine. All methods may be called concurrently.
 type Replica struct {
@@ -57,8 +62,9 @@ type Replica struct {
 	folder                       folder
 	started                      atomic.Bool
 
-	// next is position.Next, or -1 before the local snapshot is loaded. Run closes it with ErrStopped.
+	// next is position.Next, or -1 until readableFrom is known. Run closes it with ErrStopped.
 	next         *watermark.Mark
+	readableFrom atomic.Int64 // No Read is served before next has reached it.
 	recent       recentIndex
 	submissions  waiters[commandID]
 	ownSnapshots waiters[token]
@@ -97,6 +103,7 @@ func New(c *ledger.Client, m Machine, o Options) (*Replica, error) {
 		commands: appender(commandChannel), marks: appender(markChannel),
 		parts: appender(partChannel), ends: appender(endChannel),
 		next: watermark.New(-1), record: newRecord(formatLimits),
+		schedule: schedule{least: o.SnapshotAfter, due: o.SnapshotAfter},
 	}, nil
 }
 
@@ -111,6 +118,7 @@ func (r *Replica) Run(ctx context.Context) error {
 		return errdefs.New(errdefs.FailedPrecondition, "ALREADY_RUN", "Run was called before").
 			WithRemedy("make a new replica with an empty Machine")
 	}
+	defer r.next.Close(ErrStopped) // This matters only if the Machine panics.
 	lock, err := r.folder.lock()
 	if err == nil {
 		defer lock.Close() //nolint:errcheck // Nothing was written that could be lost.
@@ -140,6 +148,13 @@ func (r *Replica) stopped() error { return r.next.Err() }
 // follow applies the log until an error that no retry can mend.
 func (r *Replica) follow(ctx context.Context) error {
 	pauses, needsSnapshot := newPauses(), r.position.Next == 0
+	var warnedAt time.Time
+	warn := func(err error, _ time.Duration) {
+		if time.Since(warnedAt) > warningInterval {
+			warnedAt = time.Now()
+			r.options.Logger.Warn("the replica cannot follow the ledger, and tries again", slog.Any("error", err))
+		}
+	}
 	for {
 		var err error
 		if needsSnapshot {
@@ -148,7 +163,8 @@ func (r *Replica) follow(ctx context.Context) error {
 		}
 		if err == nil {
 			position := r.position
-			err = r.client.Tail(ctx, ledger.TailOptions{Position: &position}, func(e *ledger.Entry) error {
+			err = r.client.Tail(ctx, ledger.TailOptions{Position: &position, OnRetry: warn}, func(e *ledger.Entry) error {
+				pauses.Reset()
 				return r.apply(ctx, e, position)
 			})
 		}
@@ -160,7 +176,7 @@ func (r *Replica) follow(ctx context.Context) error {
 		case !passing(err):
 			return err
 		default:
-			r.options.Logger.Warn("the replica cannot follow the ledger, and tries again", slog.Any("error", err))
+			warn(err, 0)
 		}
 		pauses.Wait(ctx)
 	}
@@ -168,35 +184,42 @@ func (r *Replica) follow(ctx context.Context) error {
 
 // apply carries out one entry. The position lies behind it.
 func (r *Replica) apply(ctx context.Context, e *ledger.Entry, position ledger.Position) error {
-	id, command, isCommand := decodeCommand(e.GetBody())
-	channel := e.GetChannel()
-	if isCommand && channel == commandChannel {
-		r.mu.Lock()
-		done := r.applyCommand(id, command, e.GetIndex())
-		r.position = position
-		r.mu.Unlock()
-		r.next.Advance(position.Next)
+	channel, body := e.GetChannel(), e.GetBody()
+	if id, command, ok := decodeCommand(body); ok && channel == commandChannel {
+		var done outcome
+		r.moveTo(position, func() { done = r.applyCommand(id, command, e.GetIndex()) })
 		r.submissions.settle(id, done)
-		r.schedule.grown += int64(len(e.GetBody())) + entryOverhead
-		r.askForSnapshot(ctx)
+		if r.schedule.add(int64(len(body)) + entryOverhead) {
+			r.askForSnapshot(ctx)
+		}
 		return nil
 	}
 	if channel > endChannel && channel <= lastChannel {
 		return errNewer.With("index", e.GetIndex())
 	}
-	r.mu.Lock()
-	r.position = position
-	r.mu.Unlock()
-	r.next.Advance(position.Next)
-	switch m, isMark := decodeMark(e.GetBody()); {
+	r.moveTo(position, func() {})
+	m, isMark := decodeMark(body)
+	complete, isEnd := decodeEnd(body)
+	switch {
 	case isMark && channel == markChannel:
 		r.applyMark(m)
-	case !e.GetNoOp() && channel != partChannel && channel != endChannel && !r.warned:
+	case isEnd && channel == endChannel:
+		r.schedule.published(complete.size)
+	case !e.GetNoOp() && channel != partChannel && !r.warned:
 		r.warned = true
 		r.options.Logger.Warn("the replica skips entries of another program; give the state machine a ledger of its own",
 			slog.Int64("index", e.GetIndex()))
 	}
 	return nil
+}
+
+// moveTo changes the state and its position in one step.
+func (r *Replica) moveTo(position ledger.Position, change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change()
+	r.position = position
+	r.next.Advance(position.Next)
 }
 
 func (r *Replica) applyCommand(id commandID, command []byte, index int64) outcome {

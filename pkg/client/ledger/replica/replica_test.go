@@ -122,6 +122,8 @@ func TestForeignEntriesAreSkippedAndNewerOnesStopTheReplica(t *testing.T) {
 	testkit.WantError(t, r.ended(), errNewer)
 	_, err := r.Submit(t.Context(), "", nil)
 	testkit.WantError(t, err, ErrStopped)
+	_, err = r.NewID(t.Context())
+	testkit.WantError(t, err, ErrStopped)
 	testkit.WantError(t, r.Read(t.Context(), ledger.Local, func() { t.Error("it was read") }), errNewer)
 }
 
@@ -148,12 +150,13 @@ func TestAReplicaWaitsForALedgerThatIsDown(t *testing.T) {
 	testkit.Must(t, err)
 	defer client.Close()
 	r := start(t, client, Options{})
-	testkit.Eventually(t, "two warnings", func() bool { return strings.Count(r.log.String(), "tries again") > 1 })
+	testkit.Eventually(t, "a warning", func() bool { return strings.Contains(r.log.String(), "tries again") })
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if _, err := r.Submit(ctx, "", nil); err == nil || errors.Is(err, ledger.ErrAppendUnknown) {
 		t.Errorf("a command that was never sent ends with %v", err)
 	}
+	testkit.WantError(t, r.Read(ctx, ledger.Local, func() { t.Error("the empty state was read") }), ctx.Err())
 	testkit.WantError(t, r.stop(), context.Canceled)
 }
 

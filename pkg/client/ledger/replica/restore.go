@@ -39,7 +39,6 @@ func (r *Replica) loadLocal() error {
 			return err
 		}
 	}
-	r.next.Advance(0)
 	return nil
 }
 
@@ -60,7 +59,7 @@ func (r *Replica) restore(file *snapshotFile) error {
 		return err
 	}
 	r.record, r.position = record, file.position
-	r.schedule = schedule{lastMark: file.mark(), lastSize: file.size}
+	r.schedule.saved(file.mark(), file.size)
 	r.next.Advance(r.position.Next)
 	// The entries that calls wait for may be among those that the snapshot replaces.
 	r.submissions.settleAll(record.lookUp)
@@ -79,6 +78,10 @@ func (r *Replica) loadFromLog(ctx context.Context) error {
 	late, err := r.client.Bounds(ctx, ledger.Linearizable)
 	if err != nil {
 		return err
+	}
+	if r.next.Load() < 0 { // The empty state is not read, as the ledger may have long left it behind.
+		r.readableFrom.Store(late.GetCommittedIndex() + 1)
+		r.next.Advance(0)
 	}
 	first := max(early.GetFirstIndex(), r.position.Next)
 	for last := late.GetCommittedIndex(); ; {

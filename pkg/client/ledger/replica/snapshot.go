@@ -9,42 +9,36 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/ieeecrc"
 )
 
-// largestPart bounds the data of a part, so that a command does not wait long behind it on a thin link.
-const largestPart = 512 << 10
+const (
+	// largestPart bounds the data of a part, so that a command does not wait long behind it on a thin link.
+	largestPart = 512 << 10
+	// purgeTimeout leaves no time for a recovery between the check of the generation and the purge.
+	purgeTimeout = 5 * time.Second
+)
 
 var (
 	errMarkIgnored = errors.New("another replica takes this snapshot")
-	errMarkSkipped = errdefs.New(errdefs.Aborted, "SNAPSHOT_OVERTAKEN",
-		"the replica was restored from another replica's snapshot before it could take its own").
-		WithRemedy("take the snapshot again if it is still needed")
+	errMarkSkipped = errors.New("the replica was restored from a snapshot, and may have passed the mark")
 )
-
-// schedule decides when the next snapshot is due.
-type schedule struct {
-	lastMark int64 // It is the index of the last accepted mark, or 0.
-	lastSize int64 // It is the size of that mark's snapshot.
-	grown    int64 // It counts the bytes of the commands since that mark, or since this replica asked for the next one.
-}
 
 // Snapshot takes a snapshot now, and returns when the ledger has all of it. With Options.Purge, it then deletes all
 // entries before it. An application needs this only for tests or maintenance, as Run takes snapshots by itself.
 func (r *Replica) Snapshot(ctx context.Context) error {
-	if err := r.stopped(); err != nil {
-		return err
+	for {
+		if err := r.stopped(); err != nil {
+			return err
+		}
+		if err := r.snapshot(ctx, unconditional); !errors.Is(err, errMarkSkipped) {
+			return err
+		}
 	}
-	return r.snapshot(ctx, unconditional)
 }
 
-// askForSnapshot begins a snapshot in the background if one is due.
+// askForSnapshot begins a snapshot in the background.
 func (r *Replica) askForSnapshot(ctx context.Context) {
-	if r.schedule.grown < max(r.options.SnapshotAfter, r.schedule.lastSize) {
-		return
-	}
-	r.schedule.grown = 0
 	previous := r.schedule.lastMark
 	r.background.Go(func() {
 		err := r.snapshot(ctx, previous)
@@ -82,8 +76,22 @@ func (r *Replica) snapshot(ctx context.Context, previous int64) error {
 	if floor == 0 {
 		return nil
 	}
-	_, err = persist(ctx, r, func() (*ledger.Purged, error) { return r.client.Purge(ctx, floor) })
+	_, err = persist(ctx, r, func() (*ledger.Purged, error) { return r.purge(ctx, floor, file) })
 	return err
+}
+
+// purge is one try. It checks the generation first, because a recovery may have lost the snapshot's end.
+func (r *Replica) purge(ctx context.Context, floor int64, file *snapshotFile) (*ledger.Purged, error) {
+	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
+	defer cancel()
+	bounds, err := r.client.Bounds(ctx, ledger.Linearizable)
+	switch {
+	case err != nil:
+		return nil, err
+	case !sameHistory(file.position, bounds):
+		return nil, errRecovered
+	}
+	return r.client.Purge(ctx, floor)
 }
 
 // applyMark writes the state to a file, and hands that file to the call that has appended the mark.
@@ -97,13 +105,14 @@ func (r *Replica) applyMark(m mark) {
 		r.record.writeTo(w)
 		return r.machine.Snapshot(w)
 	})
-	r.schedule = schedule{lastMark: index, lastSize: size}
 	if err != nil {
+		r.schedule.notSaved(index)
 		if !r.ownSnapshots.settle(m.token, outcome{err: err}) {
 			r.options.Logger.Error("the replica could not save a snapshot", slog.Any("error", err))
 		}
 		return
 	}
+	r.schedule.saved(index, size)
 	r.options.Logger.Info("the replica has saved a snapshot",
 		slog.Int64("index", index), slog.Int64("bytes", size), slog.Duration("pause", time.Since(began)))
 	// The file is opened here, so that the next snapshot cannot remove it first.

@@ -191,3 +191,47 @@ func TestOnlyOneReplicaAppendsEachSnapshot(t *testing.T) {
 		t.Errorf("the log has %d marks and %d snapshots", counts[markChannel], counts[endChannel])
 	}
 }
+
+func TestAReplicaThatCannotSaveLeavesTheSnapshotsToTheOthers(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	const size = 40 * (idSize + entryOverhead)
+	options := Options{Purge: true, SnapshotAfter: size / 8}
+	broken := start(t, client, options, func(r *testReplica) { r.folder.limit = 1 })
+	healthy := start(t, client, options, padded(size))
+	for count := range int64(400) {
+		broken.add(1)
+		healthy.state(count + 1)
+	}
+	testkit.Eventually(t, "a purge", func() bool { return bounds(t, client).GetFirstIndex() > 100 })
+	if pauses := strings.Count(healthy.log.String(), "has saved"); pauses > 20 {
+		t.Errorf("the healthy replica has saved %d snapshots", pauses)
+	}
+}
+
+func TestANewReplicaServesAllCallsAtOnce(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	first := start(t, client, Options{Purge: true})
+	first.add(2)
+	testkit.Must(t, first.Snapshot(t.Context()))
+	first.add(1)
+	r, count := start(t, client, Options{}), int64(0)
+	testkit.Must(t, r.Read(t.Context(), ledger.Local, func() { count = r.counter.count }))
+	if count != 3 {
+		t.Errorf("the first local read has the count %d", count)
+	}
+	testkit.Must(t, start(t, client, Options{}).Snapshot(t.Context()))
+}
+
+func TestASnapshotOfAnotherGenerationAllowsNoPurge(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	r := start(t, client, Options{})
+	r.add(3)
+	_, err := r.purge(t.Context(), 2, &snapshotFile{position: ledger.Position{Next: 3, Generation: 7}})
+	testkit.WantError(t, err, ledger.ErrGenerationChanged)
+	if first := bounds(t, client).GetFirstIndex(); first != 0 {
+		t.Errorf("the log begins at %d", first)
+	}
+}
