@@ -289,10 +289,11 @@ procedures: build ## Run the commands of the manual's procedures on machines in 
 	  -parallel 3 -release5='$(RELEASE5)' -release7='$(RELEASE7)' -release8='$(RELEASE8)')
 
 # Members are killed, frozen, cut off and wiped, and meet a full disk and nodes of another group.
-# Variables: DURATION=10m SEED=n
+# The scene replicas puts the example's key-value store on such a group, for a quarter of DURATION, up to 150 s.
+# Variables: DURATION=10m SCENES=faults,replicas SEED=n
 .PHONY: torture-ledger
 torture-ledger: build ## Put ledgers under load and faults, and check their histories.
-	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0),$(may-mount))
+	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=faults replicas)),-duration $(DURATION) -seed $(or $(SEED),0),$(may-mount))
 
 # Variables: SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,upgrade7,purge
 .PHONY: ledger-scenes

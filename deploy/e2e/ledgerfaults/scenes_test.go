@@ -24,6 +24,10 @@ func TestFaults(t *testing.T) {
 	})
 }
 
+func TestReplicas(t *testing.T) {
+	rig.Play(t, func(ctx context.Context, r *rig.Run) { playReplicas(ctx, r, rig.Flags.Duration/4) })
+}
+
 func TestKillLeader(t *testing.T) {
 	rig.Play(t, func(ctx context.Context, r *rig.Run) {
 		must.Hold(*leaderKills > 0, "-kills must be 1 or more")

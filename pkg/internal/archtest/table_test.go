@@ -276,6 +276,7 @@ func table() map[string]string {
 		"deploy/e2e/pauses":                      "backoff spawn clients rig/cluster rig/rocketmq rig internal/judge rig/machines internal/must internal/steady",
 		"deploy/e2e/traces":                      "",
 		"deploy/e2e/backup":                      "",
+		"deploy/e2e/ledgerfaults/kvserver":       "pkg",
 		"deploy/e2e/ledgerfaults":                "pkg gen rig/cluster rig/faults rig internal/must internal/wait internal/judge",
 		"deploy/e2e/delays":                      "internal/must",
 		"deploy/e2e/delays/pause":                "",
