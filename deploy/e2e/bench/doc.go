@@ -23,6 +23,9 @@
 //	8         puts that wait for 2, 4, 8 slaves beside puts that wait for one
 //	11, 13    a ledger of three beside hashicorp/raft with its write-ahead log, and with async flush beside NATS JetStream R3
 //	15        plain calls of Put and Append beside the stream API
+//	tail      a tail at a follower: of 100,000 old entries, and of appends that each wait until the tail has them
+//	store     puts to the example's key-value store, beside the same store on hashicorp/raft: see below
+//	snapshot  a replica of that store writes a snapshot of 200 MiB, and a new one restores it: measured once
 //	disk      puts and appends of 16 KiB by 16 callers for 4 s, on new folders: p99.9 and the longest call
 //	witness   puts to a pair with a witness, and to a second pair without one, beside a pair without; a master alone
 //	rmq       clients beside RocketMQ with a slave
@@ -223,6 +226,18 @@
 // PROFILE gets a CPU profile of each of Tandem's processes for each load of the first round that counts.
 //
 // SUSTAIN=10s shortens the load sustained.
+//
+// # A state machine
+//
+// In the rows store, both sides have three copies of one map, the same commands, and an fsync on a majority before each
+// answer. Their processes differ. hashicorp/raft has three, each with a log and a map, and the callers are in the
+// leader's. Tandem has six, three members and three replicas, and the callers are in one replica, so a command crosses
+// the network twice more. Only Tandem records commands in order to apply a repeated one once. The CPU is that of all
+// processes. A measurement of the default length is too short for a snapshot on either side.
+//
+// In the rows snapshot, the memory is the peak of a replica's resident memory, less what a replica with that state has
+// after a collection of its garbage. Four callers put meanwhile at the replica that writes. A put that fails, fails the
+// run.
 //
 // # Other systems
 //

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -41,4 +42,34 @@ func (v *revision) appendTo(ctx context.Context, g cluster.Ledger, name string, 
 		all[n.Name] = service{n.Process}
 	}
 	return v.call(ctx, name, all, "append addrs="+strings.Join(g.Addrs(), ","), c)
+}
+
+// tailBy measures a command of the load program that tails a follower of this round's ledger for tails.
+func tailBy(command string) measurement {
+	return func(ctx context.Context, v *revision, name string) figures {
+		nodes := shared(&v.inRound, "tailed ledger of "+v.name, func() cluster.Ledger { return v.startTailed(ctx) })
+		all := processes{}
+		for _, n := range nodes {
+			all[n.Name] = service{n.Process}
+		}
+		return v.call(ctx, name, all, command+" addrs="+strings.Join(nodes.Addrs(), ","), calls{"", 1, bodySize, v.time})
+	}
+}
+
+// oldEntries is how many entries a ledger for tails begins with.
+const oldEntries = 100_000
+
+// startTailed starts a ledger with entries. Its first member is a follower, so all revisions read from the same role.
+func (v *revision) startTailed(ctx context.Context) cluster.Ledger {
+	nodes := v.startLedger(ctx, &v.inRound)
+	c := must.Get(ledger.Dial(ledger.Options{Addresses: nodes.Addrs()}))
+	defer c.Close() //nolint:errcheck // nothing is under way
+	batch := slices.Repeat([][]byte{make([]byte, bodySize)}, 1000)
+	for range oldEntries / len(batch) {
+		must.Get(c.Appender(ledger.AppenderOptions{}).AppendBatch(ctx, batch))
+	}
+	if must.Get(c.FindLeader(ctx)) == nodes[0].Addr {
+		slices.Reverse(nodes)
+	}
+	return nodes
 }

@@ -54,19 +54,23 @@ func startNATS(ctx context.Context, r *testbed) peers {
 	return all
 }
 
-// startRaft returns three nodes, of which the first one leads.
-func startRaft(ctx context.Context, r *testbed) peers {
-	dir := r.folder(&r.inPart)
-	all, addrs := r.startPeers(ctx, "raft", copies)
-	for i, node := range slices.Backward(all) {
-		must.Get(node.Do("open id=%d dir=%s nodes=%s", i, dir, strings.Join(addrs[:copies], ",")))
+// startRaft returns the start of three nodes, of which the first one leads. With store they have a key-value store.
+func startRaft(store string) func(context.Context, *testbed) peers {
+	return func(ctx context.Context, r *testbed) peers {
+		dir := r.folder(&r.inPart)
+		all, addrs := r.startPeers(ctx, "raft", copies)
+		for i, node := range slices.Backward(all) {
+			must.Get(node.Do("open id=%d dir=%s nodes=%s store=%s", i, dir, strings.Join(addrs[:copies], ","), store))
+		}
+		return all
 	}
-	return all
 }
 
-// replicated measures a command of "nats" or "raft" with so many entries of 200 bytes under way.
+// replicated measures a command of "nats", "raft" or "raft store" with so many entries of 200 bytes under way.
 func replicated(program, command string, under int) measurement {
-	start := map[string]func(context.Context, *testbed) peers{"nats": startNATS, "raft": startRaft}[program]
+	start := map[string]func(context.Context, *testbed) peers{
+		"nats": startNATS, "raft": startRaft(""), "raft store": startRaft("yes"),
+	}[program]
 	return func(ctx context.Context, v *revision, name string) figures {
 		nodes := shared(&v.inPart, program, func() peers { return start(ctx, v.testbed) })
 		all := processes{}

@@ -97,6 +97,7 @@ const (
 	nats1, nats64, nats512               = "NATS publish, 1", "NATS publish, 64", "NATS publish, 512"
 	raft1, raft64, raft512               = "hashicorp/raft, 1", "hashicorp/raft, 64", "hashicorp/raft, 512"
 	commitCall, commitStream1, commits16 = "commit by call, 64", "commit by stream, 512", "commit by stream, 16 in each, 512"
+	tailOld, tailNew                     = "tail of old entries", "append until a tail has it, 1"
 	quarterScale, fullScale              = "config, a quarter of the scale", "config at scale"
 )
 
@@ -140,7 +141,7 @@ func probes() []probe {
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
 	}, diskProbes(), witnessProbes(), idleProbes(), restProbes(), applicationProbes(), productionProbes(),
-		dedupProbes(), traceProbes())
+		dedupProbes(), traceProbes(), storeProbes())
 }
 
 // asyncFlush ends the names of appends that are compared with NATS, which confirms without a flush too.
@@ -168,6 +169,8 @@ func ledgerProbes() []probe {
 		{raft512, replicated("raft", "load", 512), besideLedger},
 		{addStream4096 + asyncFlush, appendBy(byStream, 4096, "flush=async"), withClients},
 		{natsFast, replicated("nats", "ingest", 4096), besideLedger},
+		{tailOld, tailBy("replay"), withClients},
+		{tailNew, tailBy("follow"), withClients},
 	}
 }
 

@@ -77,7 +77,7 @@ func compare(id, of, beside, name string, g goal) row {
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
 	return slices.Concat(storageRows(), ledgerRows(), diskRows(), witnessRows(), configRows(), idleRows(),
-		restRows(), applicationRows(), productionRows(), rightsRows(), dedupRows(), traceRows())
+		restRows(), applicationRows(), productionRows(), rightsRows(), dedupRows(), traceRows(), storeRows())
 }
 
 func storageRows() []row {
@@ -124,6 +124,8 @@ func ledgerRows() []row {
 		compare("13", addStream4096+asyncFlush, natsFast, perSecond, 1.5),
 		compare("15", addCall64, addStream64, perSecond, 0.8),
 		compare("15", addCall512, addStream512, perSecond, 0),
+		{id: "tail", of: figure{tailOld, perSecond}},
+		{id: "tail", of: figure{tailNew, perSecond}},
 	}
 }
 
@@ -162,7 +164,7 @@ func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
 		long := []string{
 			"config", "key", idleID, applicationsID, classicID, productionID, rightsID, witnessID, dedupID, tracesID,
-			restID,
+			restID, storeID, snapshotID,
 		}
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}

@@ -250,6 +250,8 @@ func table() map[string]string {
 		"deploy/e2e/demo":                        "pkg gen rig/cluster rig/faults rig internal/must internal/wait internal/judge",
 		"deploy/e2e/bench":                       "pkg gen rig/rocketmq rig/cluster clients rig/faults rig/cgroup rig internal/light internal/must internal/wait",
 		"deploy/e2e/proxyfaults":                 "pkg gen rig/cluster clients rig/faults rig internal/must internal/judge internal/steady",
+		"deploy/e2e/bench/puts":                  "",
+		"deploy/e2e/bench/store":                 "pkg bench/puts rig/cluster",
 		"deploy/e2e/bench/load":                  "client client/ledger grpcx/authz testkit/worker",
 		"deploy/e2e/interop":                     "pkg gen rig/cluster rig/faults rig/rocketmq rig internal/must internal/wait internal/judge",
 		"deploy/e2e/archive":                     "pkg gen clients rig/cluster rig/faults rig/rocketmq rig internal/light internal/must internal/wait internal/judge internal/steady",

@@ -4,6 +4,8 @@
 //
 //	put       messages to a storage: addr, under, body, acks, time, account, secret; plain: by calls, else by a stream
 //	append    entries to a ledger: addrs, under, body, time, plain
+//	replay    all entries of a ledger, by a tail: addrs, time
+//	follow    one append after the other, each until a tail has it: addrs, body, time
 //
 // `under` is how many are under way at a time: callers that each wait for their own call, or on a stream one sender.
 //

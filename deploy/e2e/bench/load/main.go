@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	commands := map[string]worker.Command{"put": put, "append": appendEntries}
+	commands := map[string]worker.Command{"put": put, "append": appendEntries, "replay": tailOld, "follow": tailNew}
 	if err := worker.Run(context.Background(), os.Stdin, os.Stdout, commands); err != nil {
 		fmt.Fprintln(os.Stderr, "load:", err)
 		os.Exit(1)

@@ -3,6 +3,7 @@
 //
 //	open     a node: id, dir, nodes (addresses of all, its own at the place `id`); node 0 becomes the leader
 //	load     under, time: callers in the leader's process
+//	put      the same with puts, for nodes that were opened with the word store
 package main
 
 import (
@@ -33,7 +34,7 @@ const (
 
 func main() {
 	w := &process{}
-	peer.Main("raft", map[string]peer.Command{"open": w.open, "load": w.apply})
+	peer.Main("raft", map[string]peer.Command{"open": w.open, "load": w.apply, "put": w.put})
 }
 
 type process struct{ node *raft.Raft }
@@ -62,7 +63,12 @@ func (w *process) open(ctx context.Context, args *worker.Args, _ *worker.Answer)
 	log := must.Get(wal.Open(dir))
 	entries := must.Get(raft.NewLogCache(cached, log))
 	transport := must.Get(raft.NewTCPTransportWithLogger(addrs[id], nil, 3, 10*time.Second, config.Logger))
-	w.node = must.Get(raft.NewRaft(config, nothing{}, entries, log, raft.NewDiscardSnapshotStore(), transport))
+	var machine raft.FSM = nothing{}
+	var snapshots raft.SnapshotStore = raft.NewDiscardSnapshotStore()
+	if args.Text("store") != "" {
+		machine, snapshots = &store{values{}}, must.Get(raft.NewFileSnapshotStoreWithLogger(dir, 1, config.Logger))
+	}
+	w.node = must.Get(raft.NewRaft(config, machine, entries, log, snapshots, transport))
 	if id != 0 {
 		return
 	}
