@@ -85,6 +85,9 @@ func newID() []byte {
 func (a *Appender) Append(ctx context.Context, body []byte) (*Result, error) {
 	ctx, span := a.c.tracer.Start(ctx, "append", single...)
 	result, err := a.append(ctx, body)
+	if err == nil {
+		a.c.appended.Store(int64(time.Since(a.c.dialed)))
+	}
 	endSpan(span, err)
 	return result, err
 }

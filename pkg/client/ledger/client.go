@@ -91,6 +91,8 @@ type Client struct {
 	committed atomic.Int64
 	// reported is how long after dialed a node has last reported a commit index that was not behind.
 	reported atomic.Int64
+	// appended is how long after dialed an Append has last succeeded, or 0.
+	appended atomic.Int64
 	dialed   time.Time
 	renewals singleflight.Group // by address
 	// bounds are as last reported; nil: no node was asked yet.

@@ -52,8 +52,9 @@
 // all addresses are asked. Reads go to the first address that answers, and after an error to the next. For a linearizable read the
 // node asks the leader for the commit index. Admin talks to exactly one node.
 //
-// A Tail leaves a member that is silent or lacks entries which another one has, after about 2 to 4 s. A Local read may
-// be arbitrarily old. Every reader must skip the entries whose NoOp is set.
+// A Tail leaves a member that is silent or lacks entries which another one has, after about 2 to 4 s. While the client
+// appends, its reads move to the leader, which has each entry first. A Local read may be arbitrarily old. Every reader
+// must skip the entries whose NoOp is set.
 //
 // When the members of the group change, the client learns their addresses from the answers that it gets. One that makes
 // no call while all nodes that it knows are replaced cannot.

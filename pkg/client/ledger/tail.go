@@ -60,6 +60,9 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 		case progress:
 			try, t.purged = 0, 0
 		}
+		if err == nil { // The tail moves to the leader.
+			continue
+		}
 		if better != nil {
 			t.leave(better, err)
 			continue
@@ -130,7 +133,8 @@ func taken(err error) bool {
 	return !attempt.Answered(err) && !nodes.IsWrongService(err) || errdefs.ClassOf(err) == errdefs.Unavailable
 }
 
-// follow reads one stream to its end; progress says whether an entry came.
+// follow reads one stream; progress says whether an entry came. It returns no error if f has failed, or if the tail
+// should go on at the leader.
 func (t *tail) follow(ctx context.Context, n *group.Node) (progress bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -166,6 +170,9 @@ func (t *tail) follow(ctx context.Context, n *group.Node) (progress bool, err er
 			if t.fErr = t.f(e); t.fErr != nil {
 				return progress, nil
 			}
+		}
+		if progress && t.next > resp.GetCommittedIndex() && t.c.turnToLeader(n) {
+			return progress, nil
 		}
 	}
 }
