@@ -115,14 +115,17 @@ func (c *Caller) lookUp(s *state) found {
 	return f
 }
 
-// readLaneMethod is the one stream of a node that ends with its key. That fails nothing, as its reads are repeated.
-const readLaneMethod = "/tandem.storage.v1.LaneService/OpenReadLane"
+// carriesReads reports whether a stream of a node ends with its key. That fails nothing, as its reads are repeated.
+func carriesReads(method string) bool {
+	return method == "/tandem.storage.v1.LaneService/OpenReadLane" ||
+		method == "/tandem.storage.v1.MessageService/FollowQueues"
+}
 
 // find returns the caller in the present state. A node stays one while its call lasts, even if its key is removed: the
 // streams between nodes outlive a rotation, and ending a slave's would fail puts.
 func (c *Caller) find() *found {
 	f, s := c.found.Load(), c.g.state.Load()
-	if f.state != s && (f.id != rights.Node || c.method == readLaneMethod) {
+	if f.state != s && (f.id != rights.Node || carriesReads(c.method)) {
 		f = new(c.lookUp(s))
 		c.found.Store(f)
 	}

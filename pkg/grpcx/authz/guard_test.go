@@ -288,6 +288,8 @@ func TestKeysFollowTheirFile(t *testing.T) {
 		defer stop()
 		ofLane, stop := oldNode.For(storagev1.LaneService_OpenReadLane_FullMethodName).Watch(t.Context())
 		defer stop()
+		ofPushes, stop := oldNode.For(storagev1.MessageService_FollowQueues_FullMethodName).Watch(t.Context())
+		defer stop()
 		ctx, stop := p.NewCaller("/m", netip.AddrPort{}, "", authz.ByToken(p.Cluster.Keys.RootToken())).Watch(t.Context())
 		defer stop()
 		write := func(text string) {
@@ -306,6 +308,7 @@ func TestKeysFollowTheirFile(t *testing.T) {
 		is(t, "root's stream with the removed key", context.Cause(ctx), rights.ErrWrongKey)
 		is(t, "a node's stream", context.Cause(ofNode), nil)
 		is(t, "a node's read lane", context.Cause(ofLane), rights.ErrWrongKey)
+		is(t, "a node's stream of pushed records", context.Cause(ofPushes), rights.ErrWrongKey)
 		is(t, "a node's new call", p.NewCaller("/m", netip.AddrPort{}, "", authz.ByToken(p.Cluster.Keys.NodeToken())).Authenticate(), rights.ErrWrongKey)
 		if s := p.Status(); s.GetUnreadableAccounts() != 2 || s.GetProblem() != "" {
 			t.Errorf("without the key of the secrets: %v", s)

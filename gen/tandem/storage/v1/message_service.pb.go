@@ -2452,7 +2452,11 @@ type FollowQueuesRequest struct {
 	QueueId int32 `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
 	// True lets the storage leave out the changes of the queue. False takes that back, and the queue is then listed if it
 	// has changed meanwhile.
-	Muted         bool `protobuf:"varint,3,opt,name=muted,proto3" json:"muted,omitempty"`
+	Muted bool `protobuf:"varint,3,opt,name=muted,proto3" json:"muted,omitempty"`
+	// For proxies: the queues whose new records should come with their changes. Only a Super caller gets them.
+	Wishes []*RecordWish `protobuf:"bytes,4,rep,name=wishes,proto3" json:"wishes,omitempty"`
+	// For proxies: what consumers have got of those records. The storage counts it as it counts a Get.
+	Pulled        []*PulledRecords `protobuf:"bytes,5,rep,name=pulled,proto3" json:"pulled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2508,19 +2512,258 @@ func (x *FollowQueuesRequest) GetMuted() bool {
 	return false
 }
 
+func (x *FollowQueuesRequest) GetWishes() []*RecordWish {
+	if x != nil {
+		return x.Wishes
+	}
+	return nil
+}
+
+func (x *FollowQueuesRequest) GetPulled() []*PulledRecords {
+	if x != nil {
+		return x.Pulled
+	}
+	return nil
+}
+
+// RecordWish asks for the records of a queue's next changes. It replaces the queue's earlier wish, and ends when a change
+// has to come without its records, as they are too many or too large.
+type RecordWish struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	QueueId int32                  `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	// As in GetRequest.
+	TagFilter string `protobuf:"bytes,3,opt,name=tag_filter,json=tagFilter,proto3" json:"tag_filter,omitempty"`
+	// A number that the records repeat. 0 withdraws the wish.
+	Id            uint64 `protobuf:"varint,4,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordWish) Reset() {
+	*x = RecordWish{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordWish) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordWish) ProtoMessage() {}
+
+func (x *RecordWish) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordWish.ProtoReflect.Descriptor instead.
+func (*RecordWish) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *RecordWish) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *RecordWish) GetQueueId() int32 {
+	if x != nil {
+		return x.QueueId
+	}
+	return 0
+}
+
+func (x *RecordWish) GetTagFilter() string {
+	if x != nil {
+		return x.TagFilter
+	}
+	return ""
+}
+
+func (x *RecordWish) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+// PulledRecords counts the messages that one consumer group has got of one topic.
+type PulledRecords struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// It is empty for a tool.
+	Group         string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Pulls         int64  `protobuf:"varint,3,opt,name=pulls,proto3" json:"pulls,omitempty"`
+	Messages      int64  `protobuf:"varint,4,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes         int64  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PulledRecords) Reset() {
+	*x = PulledRecords{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PulledRecords) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PulledRecords) ProtoMessage() {}
+
+func (x *PulledRecords) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PulledRecords.ProtoReflect.Descriptor instead.
+func (*PulledRecords) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *PulledRecords) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *PulledRecords) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PulledRecords) GetPulls() int64 {
+	if x != nil {
+		return x.Pulls
+	}
+	return 0
+}
+
+func (x *PulledRecords) GetMessages() int64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *PulledRecords) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+// PushedRecords are the records of a queue's change.
+type PushedRecords struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The place of that queue in the answer's list.
+	Queue  int32  `protobuf:"varint,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	WishId uint64 `protobuf:"varint,2,opt,name=wish_id,json=wishId,proto3" json:"wish_id,omitempty"`
+	// The answer to a raw Get at this offset, with the wish's filter.
+	QueueOffset   int64        `protobuf:"varint,3,opt,name=queue_offset,json=queueOffset,proto3" json:"queue_offset,omitempty"`
+	Read          *GetResponse `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PushedRecords) Reset() {
+	*x = PushedRecords{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PushedRecords) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PushedRecords) ProtoMessage() {}
+
+func (x *PushedRecords) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PushedRecords.ProtoReflect.Descriptor instead.
+func (*PushedRecords) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *PushedRecords) GetQueue() int32 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
+}
+
+func (x *PushedRecords) GetWishId() uint64 {
+	if x != nil {
+		return x.WishId
+	}
+	return 0
+}
+
+func (x *PushedRecords) GetQueueOffset() int64 {
+	if x != nil {
+		return x.QueueOffset
+	}
+	return 0
+}
+
+func (x *PushedRecords) GetRead() *GetResponse {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
 type FollowQueuesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In any order.
 	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	// The next answer continues this list.
-	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// In the order of their queues.
+	Records []*PushedRecords `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	// In the first answer: the storage takes wishes.
+	TakesWishes   bool `protobuf:"varint,4,opt,name=takes_wishes,json=takesWishes,proto3" json:"takes_wishes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FollowQueuesResponse) Reset() {
 	*x = FollowQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2775,7 @@ func (x *FollowQueuesResponse) String() string {
 func (*FollowQueuesResponse) ProtoMessage() {}
 
 func (x *FollowQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2788,7 @@ func (x *FollowQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowQueuesResponse.ProtoReflect.Descriptor instead.
 func (*FollowQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{29}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FollowQueuesResponse) GetQueues() []*Queue {
@@ -2558,6 +2801,20 @@ func (x *FollowQueuesResponse) GetQueues() []*Queue {
 func (x *FollowQueuesResponse) GetMore() bool {
 	if x != nil {
 		return x.More
+	}
+	return false
+}
+
+func (x *FollowQueuesResponse) GetRecords() []*PushedRecords {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *FollowQueuesResponse) GetTakesWishes() bool {
+	if x != nil {
+		return x.TakesWishes
 	}
 	return false
 }
@@ -2576,7 +2833,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2845,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2858,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{30}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -2645,7 +2902,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2914,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2927,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{31}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -2715,7 +2972,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[32]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2984,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[32]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2997,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{32}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -2811,7 +3068,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[33]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +3080,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[33]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +3093,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{33}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -3060,14 +3317,36 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12#\n" +
-	"\rlite_expiries\x18\x04 \x01(\x03R\fliteExpiries\"\\\n" +
+	"\rlite_expiries\x18\x04 \x01(\x03R\fliteExpiries\"\xcd\x01\n" +
 	"\x13FollowQueuesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12\x14\n" +
-	"\x05muted\x18\x03 \x01(\bR\x05muted\"\\\n" +
+	"\x05muted\x18\x03 \x01(\bR\x05muted\x125\n" +
+	"\x06wishes\x18\x04 \x03(\v2\x1d.tandem.storage.v1.RecordWishR\x06wishes\x128\n" +
+	"\x06pulled\x18\x05 \x03(\v2 .tandem.storage.v1.PulledRecordsR\x06pulled\"l\n" +
+	"\n" +
+	"RecordWish\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
+	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12\x1d\n" +
+	"\n" +
+	"tag_filter\x18\x03 \x01(\tR\ttagFilter\x12\x0e\n" +
+	"\x02id\x18\x04 \x01(\x04R\x02id\"\x83\x01\n" +
+	"\rPulledRecords\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
+	"\x05pulls\x18\x03 \x01(\x03R\x05pulls\x12\x1a\n" +
+	"\bmessages\x18\x04 \x01(\x03R\bmessages\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\x95\x01\n" +
+	"\rPushedRecords\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\x05R\x05queue\x12\x17\n" +
+	"\awish_id\x18\x02 \x01(\x04R\x06wishId\x12!\n" +
+	"\fqueue_offset\x18\x03 \x01(\x03R\vqueueOffset\x122\n" +
+	"\x04read\x18\x04 \x01(\v2\x1e.tandem.storage.v1.GetResponseR\x04read\"\xbb\x01\n" +
 	"\x14FollowQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\x85\x01\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12:\n" +
+	"\arecords\x18\x03 \x03(\v2 .tandem.storage.v1.PushedRecordsR\arecords\x12!\n" +
+	"\ftakes_wishes\x18\x04 \x01(\bR\vtakesWishes\"\x85\x01\n" +
 	"\x13SearchOffsetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12'\n" +
@@ -3142,7 +3421,7 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),                   // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),                   // 1: tandem.storage.v1.GetStatus
@@ -3175,41 +3454,44 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*WatchQueuesRequest)(nil),       // 28: tandem.storage.v1.WatchQueuesRequest
 	(*WatchQueuesResponse)(nil),      // 29: tandem.storage.v1.WatchQueuesResponse
 	(*FollowQueuesRequest)(nil),      // 30: tandem.storage.v1.FollowQueuesRequest
-	(*FollowQueuesResponse)(nil),     // 31: tandem.storage.v1.FollowQueuesResponse
-	(*SearchOffsetRequest)(nil),      // 32: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil),     // 33: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),          // 34: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),         // 35: tandem.storage.v1.GetByKeyResponse
-	nil,                              // 36: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),      // 37: google.protobuf.Duration
-	(*FindTopicsRequest)(nil),        // 38: tandem.storage.v1.FindTopicsRequest
-	(*GetHeadsRequest)(nil),          // 39: tandem.storage.v1.GetHeadsRequest
-	(*GetTrafficRequest)(nil),        // 40: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),       // 41: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),         // 42: tandem.storage.v1.GetHeadsResponse
-	(*GetTrafficResponse)(nil),       // 43: tandem.storage.v1.GetTrafficResponse
+	(*RecordWish)(nil),               // 31: tandem.storage.v1.RecordWish
+	(*PulledRecords)(nil),            // 32: tandem.storage.v1.PulledRecords
+	(*PushedRecords)(nil),            // 33: tandem.storage.v1.PushedRecords
+	(*FollowQueuesResponse)(nil),     // 34: tandem.storage.v1.FollowQueuesResponse
+	(*SearchOffsetRequest)(nil),      // 35: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil),     // 36: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),          // 37: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),         // 38: tandem.storage.v1.GetByKeyResponse
+	nil,                              // 39: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),      // 40: google.protobuf.Duration
+	(*FindTopicsRequest)(nil),        // 41: tandem.storage.v1.FindTopicsRequest
+	(*GetHeadsRequest)(nil),          // 42: tandem.storage.v1.GetHeadsRequest
+	(*GetTrafficRequest)(nil),        // 43: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),       // 44: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),         // 45: tandem.storage.v1.GetHeadsResponse
+	(*GetTrafficResponse)(nil),       // 46: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	36, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	39, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
 	4,  // 1: tandem.storage.v1.Message.repeat:type_name -> tandem.storage.v1.Repeat
 	3,  // 2: tandem.storage.v1.Message.batch:type_name -> tandem.storage.v1.MessageBatch
 	2,  // 3: tandem.storage.v1.MessageBatch.messages:type_name -> tandem.storage.v1.Message
 	2,  // 4: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	37, // 5: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	40, // 5: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 6: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
 	10, // 7: tandem.storage.v1.PutResult.batch:type_name -> tandem.storage.v1.PutBatchResponse
 	6,  // 8: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
 	2,  // 9: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	37, // 10: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	40, // 10: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 11: tandem.storage.v1.PutBatchRequest.packed:type_name -> tandem.storage.v1.PackedMessages
 	2,  // 12: tandem.storage.v1.PackedMessages.common:type_name -> tandem.storage.v1.Message
 	6,  // 13: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
 	2,  // 14: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	37, // 15: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
-	37, // 16: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
+	40, // 15: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	40, // 16: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
 	6,  // 17: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	37, // 18: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	37, // 19: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
+	40, // 18: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	40, // 19: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
 	13, // 20: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
 	17, // 21: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
 	2,  // 22: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
@@ -3222,45 +3504,49 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	24, // 29: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
 	24, // 30: tandem.storage.v1.ExpireLiteQueuesRequest.queues:type_name -> tandem.storage.v1.Queue
 	24, // 31: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	24, // 32: tandem.storage.v1.FollowQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	16, // 33: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	5,  // 34: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	8,  // 35: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	11, // 36: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	13, // 37: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	14, // 38: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	19, // 39: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	21, // 40: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	34, // 41: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	38, // 42: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	39, // 43: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	23, // 44: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	28, // 45: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	30, // 46: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
-	26, // 47: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
-	32, // 48: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	40, // 49: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	7,  // 50: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	10, // 51: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	12, // 52: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	17, // 53: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	15, // 54: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	20, // 55: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	22, // 56: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	35, // 57: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	41, // 58: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	42, // 59: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	25, // 60: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	29, // 61: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	31, // 62: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
-	27, // 63: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
-	33, // 64: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	43, // 65: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	50, // [50:66] is the sub-list for method output_type
-	34, // [34:50] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	31, // 32: tandem.storage.v1.FollowQueuesRequest.wishes:type_name -> tandem.storage.v1.RecordWish
+	32, // 33: tandem.storage.v1.FollowQueuesRequest.pulled:type_name -> tandem.storage.v1.PulledRecords
+	17, // 34: tandem.storage.v1.PushedRecords.read:type_name -> tandem.storage.v1.GetResponse
+	24, // 35: tandem.storage.v1.FollowQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	33, // 36: tandem.storage.v1.FollowQueuesResponse.records:type_name -> tandem.storage.v1.PushedRecords
+	16, // 37: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	5,  // 38: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	8,  // 39: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	11, // 40: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	13, // 41: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	14, // 42: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	19, // 43: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	21, // 44: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	37, // 45: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	41, // 46: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	42, // 47: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	23, // 48: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	28, // 49: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	30, // 50: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
+	26, // 51: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
+	35, // 52: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	43, // 53: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	7,  // 54: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	10, // 55: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	12, // 56: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	17, // 57: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	15, // 58: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	20, // 59: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	22, // 60: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	38, // 61: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	44, // 62: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	45, // 63: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	25, // 64: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	29, // 65: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	34, // 66: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
+	27, // 67: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
+	36, // 68: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	46, // 69: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	54, // [54:70] is the sub-list for method output_type
+	38, // [38:54] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -3283,7 +3569,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   35,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

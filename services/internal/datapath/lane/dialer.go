@@ -58,6 +58,11 @@ func (s *storage) NewStream(
 	if method == storagev1.SendService_SendGroups_FullMethodName {
 		return s.newSendStream(ctx, desc, opts)
 	}
+	for _, o := range opts {
+		if distance, ok := o.(*Distance); ok {
+			distance.storage = s
+		}
+	}
 	return s.ClientConnInterface.NewStream(ctx, desc, method, opts...)
 }
 

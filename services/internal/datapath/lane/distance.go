@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 )
 
@@ -19,6 +20,25 @@ const (
 )
 
 var errNotNear = errors.New("no round trip to the storage was quick enough for a lane")
+
+// Distance is an option of a stream, whose caller can then ask how far the stream's storage is.
+type Distance struct {
+	grpc.EmptyCallOption
+	storage *storage
+}
+
+// AwaitNear reports whether the storage has proved to be near before ctx ends.
+func (d *Distance) AwaitNear(ctx context.Context) bool {
+	for pause := newPause(); d.storage != nil; {
+		if d.storage.isNear(ctx) {
+			return true
+		}
+		if !pause.Wait(ctx) {
+			break
+		}
+	}
+	return false
+}
 
 // isNear reports whether one of several round trips is quick, which proves that the storage is near. Slow round trips
 // prove nothing, because either process may be busy or paused. So the callers ask again later, and log nothing.

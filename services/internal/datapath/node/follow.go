@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"sync"
+	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 )
 
 // QueueWatcher receives the first and next offsets of the queues from one storage.
@@ -24,7 +26,9 @@ type QueueWatcher interface {
 func (c consumeClient) FollowQueueBounds(
 	ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher,
 ) error {
+	var followed string // CallStorage asks inProcess about each storage that it tries.
 	inProcess := func(addr string) func(context.Context) error {
+		followed = addr
 		storage := storageAt(c.network, addr)
 		if storage == nil {
 			return nil
@@ -38,7 +42,7 @@ func (c consumeClient) FollowQueueBounds(
 	return c.CallStorage(ctx, by, inProcess, func(m storagev1.MessageServiceClient) error {
 		f := begin()
 		defer f.End()
-		err := followQueuesOverGRPC(ctx, m, f)
+		err := c.followQueuesOverGRPC(ctx, m, followed, f)
 		if errdefs.ClassOf(grpcx.FromStatus(err)) == errdefs.Unimplemented {
 			return watchQueuesOfOldStorage(ctx, m, f)
 		}
@@ -46,23 +50,48 @@ func (c consumeClient) FollowQueueBounds(
 	})
 }
 
-func followQueuesOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
-	var sender sync.WaitGroup
-	defer sender.Wait()
+func (c consumeClient) followQueuesOverGRPC(
+	ctx context.Context, m storagev1.MessageServiceClient, addr string, f QueueWatcher,
+) error {
+	var senders sync.WaitGroup
+	defer c.pushed.forget()
+	defer senders.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := m.FollowQueues(ctx)
+	var distance lane.Distance
+	stream, err := m.FollowQueues(ctx, &distance)
 	if err != nil {
 		return err
 	}
-	sender.Go(func() {
+	var sending sync.Mutex
+	send := func(req *storagev1.FollowQueuesRequest) error {
+		sending.Lock()
+		defer sending.Unlock()
+		return stream.Send(req) // Recv has the cause of a failure.
+	}
+	senders.Go(func() {
 		for {
-			if req, err := f.NextMuting(ctx); err != nil || stream.Send(req) != nil {
-				return // Recv has the cause
+			if req, err := f.NextMuting(ctx); err != nil || send(req) != nil {
+				return
 			}
 		}
 	})
-	return receiveQueueBounds(stream.Recv, f)
+	for first := true; ; first = false {
+		page, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if first && page.GetTakesWishes() {
+			senders.Go(func() {
+				// On a far link, many records would be under way before a wish could be withdrawn.
+				if distance.AwaitNear(ctx) {
+					c.pushed.sendRequests(ctx, addr, send)
+				}
+			})
+		}
+		c.pushed.add(page, time.Now())
+		f.Changed(page.GetQueues(), page.GetMore())
+	}
 }
 
 // watchQueuesOfOldStorage follows a storage of release 5 or earlier, which always reports all queues.
@@ -71,18 +100,8 @@ func watchQueuesOfOldStorage(ctx context.Context, m storagev1.MessageServiceClie
 	if err != nil {
 		return err
 	}
-	return receiveQueueBounds(stream.Recv, f)
-}
-
-// queueBoundsPage is an answer of either stream.
-type queueBoundsPage interface {
-	GetQueues() []*storagev1.Queue
-	GetMore() bool
-}
-
-func receiveQueueBounds[P queueBoundsPage](receive func() (P, error), f QueueWatcher) error {
 	for {
-		page, err := receive()
+		page, err := stream.Recv()
 		if err != nil {
 			return err
 		}

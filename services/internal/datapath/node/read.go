@@ -21,8 +21,11 @@ type ConsumeClient interface {
 	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
 	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// ReadAtOnce is Read for a caller that must not wait. It returns false unless the records are in the memory of this
-	// process, as they were read ahead or the storage is here.
+	// process, as they were read ahead or pushed, or the storage is here.
 	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, bool)
+	// ExpectRead says that a pull waits at the end of a queue, with this filter of tags. While FollowQueueBounds runs, a
+	// near storage then pushes the next records with the queue's bounds. It does not block.
+	ExpectRead(topic string, queueID int32, tags string, offset int64)
 	// FollowQueueBounds reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin
 	// for each storage that it tries.
 	FollowQueueBounds(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error
@@ -58,7 +61,7 @@ func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessSt
 
 // NewConsumeClient wraps a coordinator's client, whose options should have CoordinatorFinder and StorageFinder.
 func NewConsumeClient(n *network.Network, c *coordinator.Client) ConsumeClient {
-	return consumeClient{c, n, newReadAhead(debug.SetMemoryLimit(-1))}
+	return consumeClient{c, n, newReadAhead(debug.SetMemoryLimit(-1)), newPushedRecords()}
 }
 
 // consumeClient leaves the search for nodes, the choice among them and the retries to its client.
@@ -66,6 +69,7 @@ type consumeClient struct {
 	*coordinator.Client
 	network   *network.Network
 	readAhead *readAhead
+	pushed    *pushedRecords
 }
 
 // Padding is the number of bytes that a reader wants left free in the buffer of its records.
@@ -123,6 +127,9 @@ func (c consumeClient) ReadAtOnce(
 	if ok || c.readAhead.expects(by, req) { // Read reads ahead for a pull that is expected.
 		return got, ok
 	}
+	if got, ok := c.readPushed(by, req); ok {
+		return got, true
+	}
 	resp := c.PullAtOnce(by, req, func(addr string) *storagev1.GetResponse {
 		if storage := storageAt(c.network, addr); storage != nil {
 			got = storage.ReadAtOnce(ctx, req, room)
@@ -135,11 +142,35 @@ func (c consumeClient) ReadAtOnce(
 	return got, resp != nil
 }
 
+// ExpectRead implements ConsumeClient.
+func (c consumeClient) ExpectRead(topic string, queueID int32, tags string, offset int64) {
+	c.pushed.expect(queueName{topic, queueID}, tags, offset, time.Now())
+}
+
+// readPushed answers a request from pushed records, if they are of the storage and the epoch that serve just now.
+func (c consumeClient) readPushed(by *coordinator.Serving, req *storagev1.GetRequest) (ReadResult, bool) {
+	if !c.pushed.open.Load() {
+		return ReadResult{}, false
+	}
+	got := ReadResult{GetResponse: c.PullAtOnce(by, req, func(addr string) *storagev1.GetResponse {
+		return c.pushed.read(addr, req, time.Now())
+	})}
+	if len(got.GetRecords()) > 0 {
+		c.pushed.count(req, len(got.GetRecords()), got.RecordBytes())
+	}
+	return got, got.GetResponse != nil
+}
+
 // Read implements ConsumeClient.
 func (c consumeClient) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
 	req.Raw = true
+	if !c.readAhead.expects(by, req) { // The storage has already counted what was read ahead.
+		if got, ok := c.readPushed(by, req); ok {
+			return got, nil
+		}
+	}
 	return c.readAhead.read(ctx, by, req, room, func(req *storagev1.GetRequest, room Padding) (ReadResult, error) {
 		return c.fetch(ctx, by, req, room)
 	})
@@ -150,6 +181,9 @@ func (c consumeClient) ReadUnbuffered(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
 	req.Raw = true
+	if got, ok := c.readPushed(by, req); ok {
+		return got, nil
+	}
 	return c.fetch(ctx, by, req, room)
 }
 

@@ -352,6 +352,7 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 		return SystemError, nil, errPullNotReady
 	case idle:
 		cursor.markCaughtUp()
+		p.broker.DataPath.ExpectRead(p.topic, p.id, sub.storageTagFilter, p.nextOffset)
 		return pullNotFound, nil, nil
 	}
 	c, body, count, err := p.readAndEncode(sub, by)

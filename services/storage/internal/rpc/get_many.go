@@ -104,6 +104,11 @@ func (s *MessageServer) get(
 	if err != nil {
 		return nil, 0, err
 	}
+	return s.answerOf(&r, req.GetRaw()), countRead(who, r.Records...), nil
+}
+
+// answerOf describes a read that has just been made.
+func (s *MessageServer) answerOf(r *store.GetResult, raw bool) *storagev1.GetResponse {
 	resp := &storagev1.GetResponse{
 		Status: storagev1.GetStatus(r.Status), Gap: r.Gap,
 		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
@@ -111,12 +116,12 @@ func (s *MessageServer) get(
 	if s.EpochID != nil { // This follows the read, as an epoch is saved before the log has its bytes.
 		resp.EpochId = s.EpochID()
 	}
-	if req.GetRaw() {
+	if raw {
 		resp.Records = bytesOf(r.Records)
 	} else {
 		resp.Messages = storedOf(r.Records)
 	}
-	return resp, countRead(who, r.Records...), nil
+	return resp
 }
 
 func checkFurtherGroups(groups []string) error {

@@ -82,8 +82,8 @@ func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetReque
 func (s *inProcessReads) FollowQueueBounds(ctx context.Context, f node.QueueWatcher) error {
 	_, err := grpcx.Enter(ctx, s.follow, func(ctx context.Context) (struct{}, error) {
 		receive := func() (*storagev1.FollowQueuesRequest, error) { return f.NextMuting(ctx) }
-		return struct{}{}, s.reader.follow(ctx, nil, receive, func(queues []*storagev1.Queue, more bool) error {
-			f.Changed(queues, more)
+		return struct{}{}, s.reader.follow(ctx, nil, receive, func(changes []store.QueueInfo, more bool) error {
+			f.Changed(queuesOf(changes), more)
 			return nil
 		})
 	})

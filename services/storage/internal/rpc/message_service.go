@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 // Store carries out puts and reads.
@@ -44,6 +45,7 @@ type Store interface {
 // Reader is the reading part of a Store.
 type Reader interface {
 	Get(ctx context.Context, g *store.Get) (store.GetResult, error)
+	CountPulled(ctx context.Context, topic, group string, count traffic.Count)
 	WaitNew(ctx context.Context, topic string, queueID int32, queueOffset int64, dispatched func() *watermark.Mark) error
 	AwaitByOffset(ctx context.Context, offset int64, size int) (store.Record, error)
 	// CheckQueued returns ErrNoRecord unless a queue names the record.

@@ -25,9 +25,9 @@ func (s *MessageServer) watch(
 ) error {
 	pages := queuePages{who: who}
 	send := func(all []store.QueueInfo, expiries int64) error {
-		return pages.send(all, func(queues []*storagev1.Queue, more bool) error {
+		return pages.send(all, func(changes []store.QueueInfo, more bool) error {
 			return answer(&storagev1.WatchQueuesResponse{
-				Queues: queues, More: more, Epoch: s.Epoch(), LiteExpiries: expiries,
+				Queues: queuesOf(changes), More: more, Epoch: s.Epoch(), LiteExpiries: expiries,
 			})
 		})
 	}
@@ -40,8 +40,23 @@ func (s *MessageServer) watch(
 // FollowQueues implements MessageService.
 func (s *MessageServer) FollowQueues(stream storagev1.MessageService_FollowQueuesServer) error {
 	ctx := stream.Context()
-	return s.follow(ctx, authz.From(ctx), stream.Recv, func(queues []*storagev1.Queue, more bool) error {
-		return stream.Send(&storagev1.FollowQueuesResponse{Queues: queues, More: more})
+	pusher, first := &recordPusher{server: s, who: authz.From(ctx)}, true
+	receive := func() (*storagev1.FollowQueuesRequest, error) {
+		for {
+			req, err := stream.Recv()
+			if err == nil {
+				err = pusher.take(ctx, req)
+			}
+			if err != nil || req.GetTopic() != "" {
+				return req, err
+			}
+		}
+	}
+	return s.follow(ctx, pusher.who, receive, func(changes []store.QueueInfo, more bool) error {
+		answer := &storagev1.FollowQueuesResponse{Queues: queuesOf(changes), More: more, TakesWishes: first}
+		first = false
+		pusher.addRecords(ctx, changes, answer)
+		return stream.Send(answer)
 	})
 }
 
@@ -69,7 +84,15 @@ func (s *MessageServer) follow(
 }
 
 // sendPage sends a part of a list of queues. more says that the next part continues the list.
-type sendPage func(queues []*storagev1.Queue, more bool) error
+type sendPage func(changes []store.QueueInfo, more bool) error
+
+func queuesOf(changes []store.QueueInfo) []*storagev1.Queue {
+	queues := make([]*storagev1.Queue, len(changes))
+	for i := range changes {
+		queues[i] = queueOf(changes[i])
+	}
+	return queues
+}
 
 // queuePages divides the changed queues that a caller may see into answers.
 type queuePages struct {
@@ -84,10 +107,7 @@ func (p *queuePages) send(all []store.QueueInfo, send sendPage) error {
 	}
 	p.begun = true
 	for {
-		page := make([]*storagev1.Queue, min(len(changed), maxPage))
-		for i := range page {
-			page[i] = queueOf(changed[i])
-		}
+		page := changed[:min(len(changed), maxPage)]
 		changed = changed[len(page):]
 		if err := send(page, len(changed) > 0); err != nil || len(changed) == 0 {
 			return err

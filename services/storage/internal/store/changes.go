@@ -93,7 +93,7 @@ func (s *Store) changedQueues(v *watchState, queues []*queue.Queue) (news []Queu
 		info := s.infoOf(q, lo, hi)
 		now := shownBounds{lo, hi, info.Archived, info.ArchiveUnknown}
 		if was, known := v.shown[q]; err == nil && (!known || was != now) {
-			v.shown[q] = now
+			v.shown[q], info.ShownMax = now, was.max
 			news = append(news, info)
 		}
 	}

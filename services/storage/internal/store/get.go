@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 // GetStatus says what a read met; its numbers are the same as in the proto's GetStatus.
@@ -45,6 +46,8 @@ type Get struct {
 	ArchiveWait time.Duration
 	// NonBlocking has the read fail, and count nothing, unless it is short and needs only memory.
 	NonBlocking bool
+	// Uncounted leaves the counting to CountPulled, as it is not known yet who will get the records.
+	Uncounted bool
 	Layout
 }
 
@@ -151,15 +154,25 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 
 // countRead counts the records of a read in the traffic and the metrics.
 func (s *Store) countRead(ctx context.Context, g *Get, records []Record) {
-	if len(records) > 0 {
-		if g.Group != "" {
-			s.traffic.read(s.o.Now(), g.Topic, g.Group, records)
-		}
-		for _, group := range g.FurtherGroups {
-			s.traffic.read(s.o.Now(), g.Topic, group, records)
-		}
+	if g.Uncounted {
+		return
 	}
-	s.metrics.got(ctx, len(records)*(1+len(g.FurtherGroups)))
+	count := traffic.Count{Calls: 1, Messages: int64(len(records))}
+	for i := range records {
+		count.Bytes += int64(len(records[i].Bytes))
+	}
+	s.CountPulled(ctx, g.Topic, g.Group, count)
+	for _, group := range g.FurtherGroups {
+		s.CountPulled(ctx, g.Topic, group, count)
+	}
+}
+
+// CountPulled counts messages that a consumer group has got. Without a group, only the metrics count them.
+func (s *Store) CountPulled(ctx context.Context, topic, group string, count traffic.Count) {
+	if count.Messages > 0 && group != "" {
+		s.traffic.read(s.o.Now(), topic, group, count)
+	}
+	s.metrics.got(ctx, int(count.Messages))
 }
 
 // removed reports whether retention has removed the message at a queue offset.

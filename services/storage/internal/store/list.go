@@ -17,6 +17,8 @@ type QueueInfo struct {
 	ArchivedBeyond int64
 	// Created and Last are the store times of the first and the last message of a lite topic, ms.
 	Created, Last int64
+	// ShownMax is the Max that WatchQueues has last reported to this caller, or 0.
+	ShownMax int64
 }
 
 // infoOf describes a queue with these local bounds.

@@ -44,14 +44,9 @@ func (t Traffic) measure(set *instrument.Set, now func() time.Time, deleted func
 		each(t.dropped, messages))
 }
 
-func (t Traffic) read(now time.Time, topic, group string, records []Record) {
-	var bytes int64
-	for i := range records {
-		bytes += int64(len(records[i].Bytes))
-	}
+func (t Traffic) read(now time.Time, topic, group string, count traffic.Count) {
 	topic = rocketmq.ParentOrSelf(topic) // no lite topic has a series of its own
-	t.Read.Add(now, len(records), bytes,
-		traffic.TopicGroup{Group: group}, traffic.TopicGroup{Topic: topic, Group: group})
+	t.Read.AddCount(now, count, traffic.TopicGroup{Group: group}, traffic.TopicGroup{Topic: topic, Group: group})
 }
 
 // put counts a message if it is one that a consumer has failed on.
