@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/tandemlog/tandem/pkg/internal/rawsocket"
 )
 
 // maxLengthByte is the highest first byte of a frame's length. TLS and HTTP/2 begin with higher ones.
@@ -118,6 +120,7 @@ func (s *Server) Secure(raw net.Conn) (net.Conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
+	raw = rawsocket.Wrap(raw)
 	if s.opts.ProxyProtocol {
 		raw = withProxyHeader(raw)
 	}
@@ -151,9 +154,13 @@ func (d *Dialer) DialOther(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, errors.ErrUnsupported
 	}
 	conn, err := d.connect(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	conn = rawsocket.Wrap(conn)
 	files, hasTLS := d.creds.(*following)
-	if err != nil || !hasTLS {
-		return conn, err
+	if !hasTLS {
+		return conn, nil
 	}
 	config := files.ring.currentConfig().Clone()
 	config.ServerName = cmp.Or(config.ServerName, host)
@@ -188,10 +195,26 @@ func Socket(conn net.Conn) syscall.RawConn {
 		return Socket(c.Conn)
 	case balancedConn:
 		return Socket(c.Raw())
+	case *rawsocket.Conn:
+		return Socket(c.TCPConn)
 	case *net.TCPConn:
 		if raw, err := c.SyscallConn(); err == nil {
 			return raw
 		}
 	}
 	return nil
+}
+
+// RawConn is a TCP connection with cheaper system calls. It is for Tandem's own servers; applications do not need it.
+type RawConn = rawsocket.Conn
+
+// RawConnOf is like Socket, but returns the socket as a RawConn. It also takes a bare TCP connection.
+func RawConnOf(conn net.Conn) *RawConn {
+	switch c := conn.(type) {
+	case *peeked:
+		return RawConnOf(c.Conn)
+	case balancedConn:
+		return RawConnOf(c.Raw())
+	}
+	return rawsocket.New(conn)
 }

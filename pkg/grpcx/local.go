@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/tandemlog/tandem/pkg/internal/rawsocket"
 	"github.com/tandemlog/tandem/pkg/network"
 )
 
@@ -78,7 +79,8 @@ func (d *Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // plainLocally are credentials that skip their handshake on a connection in memory, whose bytes never leave the
-// process. The Guard still checks each call.
+// process. The Guard still checks each call. They also put package rawsocket below TLS. A dialer or a listener cannot
+// do that, because gRPC sets its socket options only on a bare TCP connection.
 type plainLocally struct {
 	credentials.TransportCredentials
 }
@@ -93,11 +95,11 @@ func (p plainLocally) credentialsFor(raw net.Conn) credentials.TransportCredenti
 func (p plainLocally) ClientHandshake(
 	ctx context.Context, authority string, raw net.Conn,
 ) (net.Conn, credentials.AuthInfo, error) {
-	return p.credentialsFor(raw).ClientHandshake(ctx, authority, raw)
+	return p.credentialsFor(raw).ClientHandshake(ctx, authority, rawsocket.Wrap(raw))
 }
 
 func (p plainLocally) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return p.credentialsFor(raw).ServerHandshake(raw)
+	return p.credentialsFor(raw).ServerHandshake(rawsocket.Wrap(raw))
 }
 
 func (p plainLocally) Clone() credentials.TransportCredentials {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/datapath/rawsocket"
 )
 
 const (
@@ -42,7 +41,7 @@ var errMalformed = errdefs.New(errdefs.InvalidArgument, "LANE_MALFORMED", "the p
 // conn is an open lane. One goroutine reads it.
 type conn struct {
 	netConn net.Conn
-	socket  *rawsocket.Socket // It is nil with TLS, and in the simulation.
+	socket  *grpcx.RawConn // It is nil with TLS, and in the simulation.
 	in      *bufio.Reader
 	frame   *[]byte // It is the pooled buffer of the last frame, or nil.
 	closed  atomic.Bool
@@ -54,7 +53,7 @@ type conn struct {
 // newConn takes a connection whose greetings have been read.
 func newConn(netConn net.Conn) *conn {
 	setSilenceTimeout(grpcx.Socket(belowTLS(netConn)))
-	c := &conn{netConn: netConn, socket: rawsocket.New(grpcx.Socket(netConn))}
+	c := &conn{netConn: netConn, socket: grpcx.RawConnOf(netConn)}
 	var from io.Reader = netConn
 	if c.socket != nil {
 		from = c.socket

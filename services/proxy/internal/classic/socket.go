@@ -13,12 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/datapath/rawsocket"
 )
 
 // socket is a plain TCP connection, which the connection's writer can write without waiting.
 type socket struct {
-	*rawsocket.Socket
+	*grpcx.RawConn
 	raw syscall.RawConn
 }
 
@@ -34,7 +33,7 @@ func socketOf(nc net.Conn) *socket {
 	_ = raw.Control(func(fd uintptr) { // If the system refuses, answers only take more writes.
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentInSocket)
 	})
-	return &socket{rawsocket.New(raw), raw}
+	return &socket{grpcx.RawConnOf(nc), raw}
 }
 
 // setTCPResetOnClose chooses whether the kernel resets the connection when its socket is closed, which the death of the
@@ -86,20 +85,6 @@ type socketReader struct {
 	lastReadFilledBuffer bool        // The last read has got all that it asked for.
 	readAheadBuffer      *[]byte     // holds readAhead; it is nil if that is empty.
 	readAhead            []byte
-	shortReads           int // It counts the first reads that have left room in their buffers.
-}
-
-// readConnection reads the socket itself when no layer above it holds bytes any more. The first short read has emptied
-// the layer that has looked at the first byte, and the second one the parser of the PROXY protocol.
-func (s *socketReader) readConnection(p []byte) (int, error) {
-	if s.shortReads >= 2 && s.conn.socket != nil {
-		return s.conn.socket.Read(p)
-	}
-	n, err := s.conn.netConn.Read(p)
-	if n < len(p) {
-		s.shortReads++
-	}
-	return n, err
 }
 
 // Read implements io.Reader.
@@ -108,12 +93,12 @@ func (s *socketReader) Read(p []byte) (n int, err error) {
 		s.prepareToBlock()
 		// An idle connection must not hold a read-ahead buffer, so only the rest of a frame is awaited with one.
 		if !s.inFrame || !s.lastReadFilledBuffer || len(p) > readBuffer || !s.conn.chargeSpareMemory(readAheadSize) {
-			n, err = s.readConnection(p)
+			n, err = s.conn.netConn.Read(p)
 			s.lastReadFilledBuffer = n == len(p)
 			return n, err
 		}
 		s.readAheadBuffer = takeBodyBuffer(readAheadSize)
-		n, err = s.readConnection(*s.readAheadBuffer)
+		n, err = s.conn.netConn.Read(*s.readAheadBuffer)
 		s.readAhead, s.lastReadFilledBuffer = (*s.readAheadBuffer)[:n], n == readAheadSize
 	}
 	n = copy(p, s.readAhead)

@@ -2,12 +2,11 @@ package link
 
 import (
 	"errors"
-	"io"
 	"net"
 	"net/netip"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/datapath/rawsocket"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
@@ -37,7 +36,6 @@ func (Nudge) Value(any) any { return nil }
 // used up and looks at the clock again before it gives up, so that a read has no cost of its own.
 type Reader struct {
 	conn  net.Conn
-	from  io.Reader // conn, or its socket
 	limit time.Duration
 	last  time.Time // of the last bytes, at first the start
 	until time.Time // deadline of the connection
@@ -45,13 +43,15 @@ type Reader struct {
 
 // NewReader makes a Reader whose silence begins now.
 func NewReader(conn net.Conn, limit time.Duration) Reader {
-	r := Reader{conn: conn, from: conn, limit: limit, last: time.Now()}
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		if raw, err := tcp.SyscallConn(); err == nil {
-			r.from = rawsocket.New(raw)
-		}
+	return Reader{conn: withRawCalls(conn), limit: limit, last: time.Now()}
+}
+
+// withRawCalls returns a connection with the cheaper system calls of grpcx.RawConn, if conn is plain TCP.
+func withRawCalls(conn net.Conn) net.Conn {
+	if raw := grpcx.RawConnOf(conn); raw != nil {
+		return raw
 	}
-	return r
+	return conn
 }
 
 // Last returns when the last bytes came.
@@ -65,7 +65,7 @@ func (r *Reader) Read(b []byte) (int, error) {
 				return 0, err
 			}
 		}
-		n, err := r.from.Read(b)
+		n, err := r.conn.Read(b)
 		if n > 0 {
 			r.last = time.Now()
 			return n, nil

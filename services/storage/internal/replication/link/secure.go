@@ -31,6 +31,7 @@ type Secure struct {
 // Accept is the upstream's handshake on a connection whose first bytes were read already. The connection's deadline
 // bounds it.
 func Accept(conn net.Conn, first []byte, config *tls.Config) (*Secure, error) {
+	conn = withRawCalls(conn)
 	below := &socket{Conn: conn, in: bufio.NewReader(io.MultiReader(bytes.NewReader(first), conn))}
 	s := &Secure{Conn: tls.Server(below, config), socket: below}
 	if err := s.HandshakeContext(context.Background()); err != nil {
@@ -42,6 +43,7 @@ func Accept(conn net.Conn, first []byte, config *tls.Config) (*Secure, error) {
 
 // Connect is the slave's handshake.
 func Connect(ctx context.Context, conn net.Conn, config *tls.Config) (*Secure, error) {
+	conn = withRawCalls(conn)
 	below := &socket{Conn: conn, in: bufio.NewReaderSize(conn, readAhead)}
 	s := &Secure{Conn: tls.Client(below, config), socket: below}
 	return s, s.HandshakeContext(ctx)

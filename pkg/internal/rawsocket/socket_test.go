@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 
 // end is one end of a connection over loopback.
 type end struct {
-	*Socket
+	*Conn
 	conn *net.TCPConn
 }
 
@@ -30,9 +31,7 @@ func connected(t *testing.T) (near, far end) {
 	far.conn, err = ln.AcceptTCP()
 	testkit.Must(t, err)
 	for _, e := range []*end{&near, &far} {
-		raw, err := e.conn.SyscallConn()
-		testkit.Must(t, err)
-		e.Socket = New(raw)
+		e.Conn = New(e.conn)
 		t.Cleanup(func() { _ = e.conn.Close() })
 	}
 	return near, far
@@ -71,5 +70,45 @@ func TestOnlyAWriteThatWaitsMeetsTheDeadline(t *testing.T) {
 	testkit.WantError(t, near.WriteAll(slices.Repeat([][]byte{chunk}, 64)...), os.ErrDeadlineExceeded)
 	if taken == 0 || far.ReadFull(make([]byte, taken)) != nil {
 		t.Errorf("the %d bytes that were taken at once do not arrive", taken)
+	}
+}
+
+func TestErrorsAreThoseOfATCPConnection(t *testing.T) {
+	near, far := connected(t)
+	testkit.Must(t, near.SetReadDeadline(time.Now()))
+	_, want := near.conn.Read(make([]byte, 1))
+	if _, err := near.Read(make([]byte, 1)); !os.IsTimeout(err) || err.Error() != want.Error() {
+		t.Errorf("got %v, want %v", err, want)
+	}
+	testkit.Must(t, near.SetWriteDeadline(time.Now().Add(200*time.Millisecond)))
+	n, err := near.Write(make([]byte, 64<<20))
+	if n == 0 || !os.IsTimeout(err) || far.ReadFull(make([]byte, n)) != nil {
+		t.Errorf("a write that timed out returned %d and %v", n, err)
+	}
+	testkit.Must(t, errors.Join(near.SetLinger(0), near.Close()))
+	_, err = far.Read(make([]byte, 1))
+	testkit.WantError(t, err, syscall.ECONNRESET)
+	_, err = near.Write([]byte{1})
+	testkit.WantError(t, err, net.ErrClosed)
+}
+
+// lender reports each buffer that comes back.
+type lender chan struct{}
+
+func (lender) Get(size int) *[]byte { return new(make([]byte, size)) }
+func (l lender) Put(*[]byte)        { l <- struct{}{} }
+
+func TestAWaitingReadHoldsNoBufferAndEndsWithClose(t *testing.T) {
+	near, far := connected(t)
+	returned, ended := make(lender, 16), make(chan error)
+	go func() {
+		_, _, err := near.ReadOnReady(8, returned)
+		ended <- err
+	}()
+	<-returned
+	testkit.Must(t, errors.Join(near.WriteAll([]byte("abc")), near.Close()))
+	testkit.WantError(t, <-ended, net.ErrClosed)
+	if b, n, err := far.ReadOnReady(8, returned); err != nil || string((*b)[:n]) != "abc" {
+		t.Errorf("read %d bytes: %v", n, err)
 	}
 }
