@@ -21,7 +21,7 @@ const (
 	// untakenLimit is how long pushed records may wait for their first pull before the wish is withdrawn.
 	untakenLimit = 200 * time.Millisecond
 	// wishGap is the least time between two wishes for a queue, such as one whose messages are too large for a push.
-	wishGap = time.Second
+	wishGap = 100 * time.Millisecond
 	// wishLife is how long a wish lasts without a pull. It exceeds a long poll.
 	wishLife = time.Minute
 )
@@ -107,8 +107,7 @@ func (p *pushedRecords) expect(name queueName, tags string, offset int64, now ti
 	if q.tags == tags {
 		q.taken, q.pulledAt = max(q.taken, offset), now
 	}
-	widens := tags == "" && q.tags != ""
-	if q.standing && !widens || now.Sub(q.wishedAt) < wishGap {
+	if widens := tags == "" && q.tags != ""; !widens && (q.standing || now.Sub(q.wishedAt) < wishGap) {
 		return
 	}
 	p.lastWish++

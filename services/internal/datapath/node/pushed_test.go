@@ -139,7 +139,7 @@ func TestPushedRecordsServeOnlyTheirStorageFilterAndTime(t *testing.T) {
 		t.Error("the records serve a wrong pull, or not the right one")
 	}
 	// Records that were under way with the old filter must not pass for all records.
-	s.expect(pushedQueue, "", 3, s.now.Add(wishGap))
+	s.expect(pushedQueue, "", 3, s.now)
 	s.grow(3, 10)
 	if unfiltered.QueueOffset = 3; s.read("master", unfiltered, s.now) != nil {
 		t.Error("filtered records serve a pull without a filter")
