@@ -150,7 +150,7 @@ func (s *sendSession) distribute(g *sendGroup) (ended []*activeSend) {
 		case state.parked != nil:
 		case send.Err != nil, !send.Pending.MayWait():
 			ended = append(ended, send)
-		case send.span != nil: // The spans of its waits must begin now, and not after the waits of its neighbours.
+		case send.span != nil && send.Pending.WaitsTwice(): // Otherwise a neighbour's slow slave would look like a slow flush.
 			go s.finish([]*activeSend{new(*send)})
 		default:
 			g.waiting = append(g.waiting, send)

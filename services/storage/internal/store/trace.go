@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
@@ -24,24 +25,30 @@ func (s *Store) traceAppend(e *entry, withSpan bool) {
 	}
 	trace.SpanFromContext(e.Context).AddEvent("appended",
 		trace.WithAttributes(offset, attribute.Int64("offset", e.batch.At.Offset)))
+	e.Pending.appendedAt = time.Now()
 }
 
-// waitTraced is wait for a put whose trace is recorded.
+// WaitsTwice reports whether the put needs both the flush and slaves.
+func (p *Pending) WaitsTwice() bool { return p.flushed != nil && p.acked != nil }
+
+// waitTraced is wait for a put whose trace is recorded. The first span begins at the append, because the caller may
+// have waited for other puts since then.
 func (s *Store) waitTraced(ctx context.Context, p *Pending) error {
-	put := trace.SpanFromContext(ctx)
+	put, since := trace.SpanFromContext(ctx), p.appendedAt
 	if p.flushed != nil {
-		_, span := tracing.StartStep(ctx, s.o.Tracer, "wait for flush")
+		_, span := tracing.StartStep(ctx, s.o.Tracer, "wait for flush", trace.WithTimestamp(since))
 		err := s.waitFlushed(ctx, p)
 		tracing.End(span, cmp.Or(err, p.Err))
 		if err != nil || p.Status != PutOK {
 			return err
 		}
 		put.AddEvent("flushed")
+		since = time.Now()
 	}
 	if p.acked == nil || p.Status != PutOK {
 		return nil
 	}
-	_, span := tracing.StartStep(ctx, s.o.Tracer, "wait for slaves",
+	_, span := tracing.StartStep(ctx, s.o.Tracer, "wait for slaves", trace.WithTimestamp(since),
 		trace.WithAttributes(attribute.Int("tandem.acks", p.acks), attribute.Int("acks", p.acks)))
 	err := s.waitAcked(ctx, p)
 	if s.o.SlavesAt != nil {
