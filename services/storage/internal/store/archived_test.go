@@ -310,6 +310,9 @@ func TestAWatchShowsWhereTheArchiveBegins(t *testing.T) {
 			want := []store.QueueInfo{{Topic: "T", Min: firstLocal, Max: inQueue, Archived: archived, ArchiveUnknown: i == 0}}
 			listed, _ := a.ListQueues("T", store.QueueInfo{}, 0, 10)
 			for _, got := range [][]store.QueueInfo{<-plain, <-withLite, listed} {
+				for i := range got {
+					got[i].ShownMax = 0 // Only a watch has it.
+				}
 				if !slices.Equal(got, want) {
 					t.Errorf("got %+v, want %+v", got, want)
 				}
