@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -225,6 +226,13 @@ func (o *offering) consume(ctx context.Context, a *Apps) {
 
 // take notes the messages of an answer, and returns where the next pull begins.
 func (o *offering) take(answer packet, next int64) (int64, error) {
+	if answer.Code == pullOffsetMoved { // After a failover, RocketMQ's clients go on where this answer says.
+		moved, err := strconv.ParseInt(answer.Field("nextBeginOffset"), 10, 64)
+		if err != nil {
+			return next, answer.refusal()
+		}
+		return moved, nil
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var v record.View
