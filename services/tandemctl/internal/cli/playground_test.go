@@ -102,7 +102,10 @@ func TestPlaygroundPrintsJSON(t *testing.T) {
 func TestPlaygroundWithANodeThatDoesNotStart(t *testing.T) {
 	t.Setenv(fakeVar, "broken")
 	r := ctl(t, "", "", "playground", "--no-configsync", "--storage-bin", self(t), "--dir", t.TempDir())
-	if r.code != exitFailed || !strings.Contains(r.err, "has ended: exit status 3\n    storage: the port is taken\n  -> see ") {
+	// The length of the folder's name decides where the lines break.
+	said := strings.Join(strings.Fields(r.err), " ")
+	if r.code != exitFailed || !strings.Contains(said, "has ended: exit status 3 storage: the port is taken -> see ") ||
+		!strings.Contains(r.err, "\n    storage: the port is taken\n") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -81,7 +81,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 		return a.report(ctx, err)
 	}
 	a.args = args
-	root.SetArgs(args)
+	root.SetArgs(append([]string{}, args...)) // For nil, cobra would take the arguments of the process.
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.errOut)
