@@ -31,12 +31,13 @@ var (
 func checkReadme(tree fs.FS) (bad []string, err error) {
 	docs, tests, rules := map[string]string{}, map[string]bool{}, map[string]bool{}
 	err = fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+		isMakefile := name == "Makefile" || path.Ext(name) == ".mk"
 		switch {
 		case err != nil:
 			return err
 		case d.IsDir() && (name == ".git" || name == "bin" || name == ".bin" || name == "dist"):
 			return fs.SkipDir
-		case path.Ext(name) != ".md" && !strings.HasSuffix(name, "_test.go") && name != "Makefile":
+		case path.Ext(name) != ".md" && !strings.HasSuffix(name, "_test.go") && !isMakefile:
 			return nil
 		}
 		b, err := fs.ReadFile(tree, name)
@@ -45,7 +46,7 @@ func checkReadme(tree fs.FS) (bad []string, err error) {
 			return err
 		}
 		into, found := tests, testFunc
-		if name == "Makefile" {
+		if isMakefile {
 			into, found = rules, makeRule
 		}
 		for _, m := range found.FindAllStringSubmatch(string(b), -1) {
