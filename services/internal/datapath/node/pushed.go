@@ -50,6 +50,7 @@ type wishedQueue struct {
 	// pushed is the offset behind the last push, and taken is the highest offset that a pull with these tags has reached.
 	pushed, taken int64
 	pushes        []*push // They follow each other without a gap.
+	end           int64   // It is the queue's end in the latest notice, which may have had no records.
 }
 
 // pushedRecords has the wishes for the records of one broker group, and the latest pushes. It does no I/O.
@@ -138,8 +139,13 @@ func (p *pushedRecords) add(page *storagev1.FollowQueuesResponse, now time.Time)
 		if len(records) > 0 && int(records[0].GetQueue()) == i {
 			pushed, records = records[0], records[1:]
 		}
-		switch q := p.queues[queueName{change.GetTopic(), change.GetQueueId()}]; {
-		case q == nil || q.wish == 0:
+		q := p.queues[queueName{change.GetTopic(), change.GetQueueId()}]
+		if q == nil {
+			continue
+		}
+		q.end = change.GetMaxQueueOffset()
+		switch {
+		case q.wish == 0:
 		case pushed.GetWishId() == q.wish:
 			p.keep(q, pushed, now)
 		case change.GetMaxQueueOffset() > q.pushed:
@@ -201,6 +207,10 @@ func (p *pushedRecords) read(addr string, req *storagev1.GetRequest, now time.Ti
 		return nil
 	}
 	resp := joinPushes(pushes, offset, limitsOf(req))
+	if resp == nil {
+		return nil
+	}
+	resp.MaxQueueOffset = max(resp.GetMaxQueueOffset(), q.end) // Otherwise a pull could wait before a known message.
 	q.taken, q.pulledAt = max(q.taken, resp.GetNextQueueOffset()), now
 	return resp
 }

@@ -74,6 +74,19 @@ func recordAt(offset int64, size int) []byte {
 	return raw
 }
 
+// A pull that took the end of the last push for the end of the queue would wait, although a message is there.
+func TestAPushedAnswerNamesTheEndOfALaterNoticeWithoutRecords(t *testing.T) {
+	s := newPushingStorage(t)
+	s.expect(pushedQueue, pushedTags, 0, s.now)
+	s.takeWishes()
+	s.grow(1, 10) // The filter does not pass this message.
+	s.wish = 0
+	s.grow(1, 10)
+	if got := s.pull(0, 32); got.GetNextQueueOffset() != 1 || got.GetMaxQueueOffset() != 2 {
+		t.Errorf("the pull gets %v, want the next offset 1 in a queue that ends at 2", got)
+	}
+}
+
 // Wishes are late and end, epochs change, and time passes. An answer must still be what a read would have returned.
 func TestPushedRecordsAnswerAsAReadWouldAndStayBounded(t *testing.T) {
 	served := 0
