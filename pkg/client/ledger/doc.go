@@ -53,8 +53,8 @@
 // node asks the leader for the commit index. Admin talks to exactly one node.
 //
 // A Tail leaves a member that is silent or lacks entries which another one has, after about 2 to 4 s. While the client
-// appends, its reads move to the leader, which has each entry first. A Local read may be arbitrarily old. Every reader
-// must skip the entries whose NoOp is set.
+// calls Append, its tails move to the leader, which has each entry first. A Local read may be arbitrarily old. Every
+// reader must skip the entries whose NoOp is set.
 //
 // When the members of the group change, the client learns their addresses from the answers that it gets. One that makes
 // no call while all nodes that it knows are replaced cannot.

@@ -42,5 +42,10 @@ func TestOnlyTheTailOfAClientThatAppendsMovesToTheLeader(t *testing.T) {
 		if atLeader.Load() != appendsItself {
 			t.Errorf("the client appends: %v, its tail is at the leader: %v", appendsItself, atLeader.Load())
 		}
+		_, err = reader.Get(ctx, 0, ledger.Local)
+		testkit.Must(t, err)
+		if g.Nodes[0].Calls("Get") != 1 {
+			t.Errorf("the client appends: %v, and its other reads have left its first address", appendsItself)
+		}
 	}
 }

@@ -47,7 +47,7 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 	}
 	var first error // of all addresses, while none has answered
 	for try := 0; ; try++ {
-		n, err := c.readNode()
+		n, err := t.nextNode()
 		if err != nil {
 			return err
 		}
@@ -110,12 +110,23 @@ type tail struct {
 	connected     bool         // a node has taken the stream once
 	wrongServices int          // addresses in a row where it is another service that answers
 	purged        int          // nodes in a row that had purged the next entry
+	leader        *group.Node  // the node for the next stream, if the tail moves to the leader
 
 	begun      bool // next is an index of generation
 	generation *Generation
 	groupID    uint64          // as in Position
 	unmet      int             // tries since a node of the ledger has last answered
 	strangers  map[string]bool // the addresses that have shown another ledger in these tries
+}
+
+// nextNode returns the node for the next stream. A move to the leader concerns only this tail, because the client's
+// other reads may be better off at a near follower.
+func (t *tail) nextNode() (*group.Node, error) {
+	if leader := t.leader; leader != nil {
+		t.leader = nil
+		return leader, nil
+	}
+	return t.c.readNode()
 }
 
 // leave goes on at a better node without a pause.
@@ -171,8 +182,10 @@ func (t *tail) follow(ctx context.Context, n *group.Node) (progress bool, err er
 				return progress, nil
 			}
 		}
-		if progress && t.next > resp.GetCommittedIndex() && t.c.turnToLeader(n) {
-			return progress, nil
+		if progress && t.next > resp.GetCommittedIndex() {
+			if t.leader = t.c.leaderForTail(n); t.leader != nil {
+				return progress, nil
+			}
 		}
 	}
 }

@@ -94,20 +94,19 @@ func (c *Client) turnTo(n *group.Node) {
 	c.reader = max(0, slices.Index(c.nodes.Known(), n.Addr))
 }
 
-// turnToLeader has reads leave a follower if this client has just appended, and reports whether it did. Such a client
-// probably waits for its own entries, and a follower learns of their commit about a millisecond later.
-func (c *Client) turnToLeader(from *group.Node) bool {
+// leaderForTail returns the leader if a tail should leave a follower for it, and otherwise nil. A client that has just
+// appended probably waits for its own entries, and a follower learns of their commit about a millisecond later.
+func (c *Client) leaderForTail(from *group.Node) *group.Node {
 	const justNow = 100 * time.Millisecond
 	appended := time.Duration(c.appended.Load())
 	if appended == 0 || time.Since(c.dialed)-appended > justNow {
-		return false
+		return nil
 	}
 	leader, err := c.nodes.Guess()
 	if err != nil || leader == from || !slices.Contains(c.nodes.Known(), leader.Addr) {
-		return false
+		return nil
 	}
-	c.turnTo(leader)
-	return true
+	return leader
 }
 
 // followWatched is follow, but it leaves a member that keeps entries from the tail. better is then the next member.

@@ -115,8 +115,10 @@ func (r *Replica) Read(ctx context.Context, how ledger.Consistency, f func()) er
 	if err := r.next.Wait(ctx, 0); err != nil {
 		return err
 	}
-	if err := r.next.Wait(ctx, r.readableFrom.Load()); err != nil {
-		return err
+	if how == ledger.Local { // A linearizable read catches up anyway.
+		if err := r.next.Wait(ctx, r.readableFrom.Load()); err != nil {
+			return err
+		}
 	}
 	for pauses := newPauses(); ; {
 		if done, err := r.tryRead(ctx, how, f); done || err != nil {

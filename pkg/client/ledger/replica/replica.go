@@ -64,7 +64,7 @@ type Replica struct {
 
 	// next is position.Next, or -1 until readableFrom is known. Run closes it with ErrStopped.
 	next         *watermark.Mark
-	readableFrom atomic.Int64 // No Read is served before next has reached it.
+	readableFrom atomic.Int64 // No Local Read is served before next has reached it.
 	recent       recentIndex
 	submissions  waiters[commandID]
 	ownSnapshots waiters[token]
