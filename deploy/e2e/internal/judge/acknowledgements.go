@@ -47,8 +47,8 @@ func (h *History) mustKnowAck(first, again *Delivery) bool {
 		return false
 	}
 	if expiry := h.expiryOf(first.record()); expiry != nil && h.isLost(expiry) && expiry.Stored.Before(again.received) {
-		// The promoted log has the lite topic again, and the expiry has removed its offsets. In known-limits.md, see
-		// "You promote a node that has not copied a lite topic's expiry".
+		// The promoted log has the lite topic again, and the expiry has removed its offsets. In COORDINATOR.md, see
+		// "A promoted node has not copied a lite topic's expiry".
 		return false
 	}
 	return ackKept(h.states[broker], acked, again.received) ||

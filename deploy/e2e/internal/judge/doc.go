@@ -50,7 +50,7 @@
 //   - a message that the winner of a forced or asynchronous promotion lacked, or that the loser stored. Reason: the
 //     manual allows that loss.
 //   - a message whose retry or dead letter a forced slave lacked, with automatic failover or beside a second master.
-//     Reason: a known limit (deploy/docs/concepts/known-limits.md#after-the-forced-promotion-of-a-slave).
+//     Reason: a known limit (services/configsync/docs/COORDINATOR.md#who-can-still-skip-messages).
 //   - a record of which more than `ha.required` copies were destroyed, by an empty folder or before a flush. Reason:
 //     the manual allows that loss.
 //   - an acknowledgement, a reset or a new group's start, from 12 s before the last copy that the winner or the
@@ -158,7 +158,7 @@
 //   - an unread lite message that has expired while its group had no certain offset or subscriber there. Reason: the
 //     manual says so.
 //   - an acknowledgement in a lite topic whose expiry a promotion has lost. Reason: a known limit
-//     (deploy/docs/concepts/known-limits.md#delays-and-duplicates).
+//     (services/configsync/docs/COORDINATOR.md#who-can-get-messages-again).
 //   - the count of removed messages in a lite topic that has expired. Reason: the count expires too.
 //   - that count in a lite topic without an offset, unless one leader has seen the removal while the group
 //     subscribed, or has then served the lite topic's only group, which subscribes by name. Reason: the messages may

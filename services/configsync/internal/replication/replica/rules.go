@@ -81,7 +81,7 @@ const (
 
 var noWait = waitRule{quorum: noPeer}
 
-// rules says what each change waits for. The manual has the same table in concepts/replication.md.
+// rules says what each change waits for. The service's docs/TABLES.md has the same table.
 var rules = [...]changeRule{
 	TopicChange:   {[]Dataset{Topics}, waitRule{committedQuorum, confirmTimeout}, noWait},
 	GroupChange:   {[]Dataset{Groups}, waitRule{committedQuorum, confirmTimeout}, noWait},
