@@ -101,7 +101,7 @@
 //   - an unnoticed restart or loss for classic clients with `classic.routes: local`. Reason: the manual says that
 //     their sends can fail.
 //   - an unnoticed isolated slave, for a client that starts, or after 2 minutes. Reason: a known limit
-//     (deploy/docs/concepts/known-limits.md#classic-clients-at-a-proxy-that-is-cut-off): the slave may be the last
+//     (services/proxy/docs/GRPC.md#who-can-stay-at-an-isolated-proxy): the slave may be the last
 //     node.
 //   - a pause below 3 s while a group is reset, changes its members or waits for an ordered retry. Reason: the client
 //     waits by itself.
