@@ -77,6 +77,8 @@ func disasterProcedures() (all []procedure) {
 			}},
 			p.upgradeFromRelease5(),
 			p.upgrade(),
+			p.rollBack(),
+			p.rollBackAfterCrash(),
 		} {
 			if one.form = form; form == servicesForm {
 				one.name += "-services"

@@ -1,8 +1,8 @@
 // Package procedures plays the manual's procedures with the files and commands of its pages: `make procedures`.
 //
-// procedures.go, upgrades.go and disasters.go list them. They name only the sections to follow, the faults that come
-// before, and the state that must be reached. Each procedure runs in namespaces of its own, on machines with the
-// manual's host names and with private system directories.
+// procedures.go, upgrades.go, rollbacks.go and disasters.go list them. They name only the sections to follow, the
+// faults that come before, and the state that must be reached. Each procedure runs in namespaces of its own, on
+// machines with the manual's host names and with private system directories.
 //
 // # Scenes
 //
@@ -13,6 +13,8 @@
 //   - Upgrade (deploy/docs/UPGRADE.md), from 0.8.0: `upgrade`, `upgrade-pair`, `upgrade-services`, `upgrade-ledger`;
 //     `upgrade-old-settings` begins with local routes and an unlisted standby.
 //   - The same page, from 0.5.0: `upgrade5`, `upgrade5-standby`.
+//   - The same page, back to 0.8.0: `roll-back-pair`, `roll-back-ledger`; `roll-back` and `roll-back-crash`, each also
+//     with `-services`.
 //   - Change nodes (deploy/docs/guides/change-cluster.md): `add-node`, `remove-node`, `replace-node`.
 //   - Recover (deploy/docs/guides/recover.md#recover-from-two-lost-nodes): `replace-two-nodes`, `force-last-node`.
 //   - Ledger (deploy/docs/guides/ledger.md): `install-ledger`, `change-ledger`, `recover-ledger`.
@@ -25,8 +27,13 @@
 // the master crashes or the cluster still has local routes. A ledger has a client that knows only its first members.
 // In `change-ledger` all of them are replaced, and no append may fail.
 //
-// At the end, exactly the expected units must be enabled and running, with this release's programs and unit files and
-// with their present configuration. The status must report no problem, and the nodes' commit logs must be equal.
+// At the end, exactly the expected units must be enabled and running, with the right release's programs and unit files
+// and with their present configuration. The status must report no problem, and the nodes' commit logs must be equal.
+//
+// Before `roll-back`, this release changes its master and its accounts, and stores a large table of idle consumer
+// groups. Version 0.8.0 must have all of that, and the offset of a waiting consumer group. `roll-back-crash` also has a
+// standby and an archive. It kills all programs at once, while only a journal has the last change, and starts those of
+// 0.8.0, so sends may fail. `roll-back-ledger` kills one member, and stops the other two.
 //
 // The scenes of the last item have ACLs, a standby, a backup, and an archive in a shared directory. One consumer
 // group waits at a message that only the archive has, and must go on exactly there at the end, unless that message

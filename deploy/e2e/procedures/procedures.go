@@ -16,7 +16,9 @@ type procedure struct {
 	// setup leads to the state in which the task begins. Other procedures put its sections to the test.
 	setup, task []section
 	// from is the earlier release that the setup installs, if it is set.
-	from     string
+	from string
+	// to is the earlier release that the task goes back to, if it is set.
+	to       string
 	isLedger bool
 	// isIdle says that no applications run. Their account of messages covers only one broker group.
 	isIdle bool
@@ -125,6 +127,7 @@ func pairProcedures() []procedure {
 	return []procedure{
 		{name: "install-pair", sendsMayFail: masterCrashes, task: []section{install, drill}},
 		upgradeOf("upgrade-pair", install, "Upgrade brokers", "Upgrade a witness"),
+		rollBackOf("roll-back-pair", install, "Upgrade brokers", "Upgrade a witness"),
 	}
 }
 
@@ -159,6 +162,7 @@ func ledgerProcedures() []procedure {
 		{name: "upgrade-ledger", isLedger: true, from: release8, setup: []section{install}, task: []section{
 			newSection(upgradePage, install.reached, "Upgrade a ledger"), changes[0],
 		}},
+		rollBackLedger(install),
 		{name: "recover-ledger", isLedger: true, setup: []section{install, changes[0]}, task: []section{
 			newSection(page, changes[0].reached, "Recover from the loss of a majority").after(loseLedgerMajority),
 		}},

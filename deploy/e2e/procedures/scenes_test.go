@@ -80,7 +80,7 @@ func (t trial) test(test *testing.T) {
 		if t.From == release8 && *prebuilt[release7] != "" {
 			t.From = release7
 		}
-		t.Dir, t.Releases = filepath.Join(r.Root, p.name), unpackReleases(r.Bin, t.From)
+		t.Dir, t.Releases = filepath.Join(r.Root, p.name), unpackReleases(r.Bin, cmp.Or(t.From, p.to))
 		if t.WithApplications && !p.isLedger {
 			installed := rig.Shared("clients", func(ctx context.Context, r *rig.Run) trial {
 				return trial{ClientsDir: r.Root, Clients: clients.SteadyJava(ctx, r.Root)}

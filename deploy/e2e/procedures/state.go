@@ -128,7 +128,9 @@ func sendsWork(ctx context.Context, s *site) {
 	})
 }
 
-// hasBackup demands the backup that a rollback needs.
-func hasBackup(ctx context.Context, s *site) {
-	s.host(workstation).shell(ctx, "tandemctl restore --dry-run before-upgrade.tar", 0)
+// hasBackup demands a backup on the workstation that the unpacked release can restore.
+func hasBackup(file string) func(context.Context, *site) {
+	return func(ctx context.Context, s *site) {
+		s.host(workstation).shell(ctx, "tandemctl restore --dry-run "+file, 0)
+	}
 }

@@ -66,6 +66,8 @@ func (h *host) systemctl(ctx context.Context, args []string) {
 
 func (u *unit) String() string { return u.name + " on " + u.host.Name }
 
+func (u *unit) logFile() string { return filepath.Join(u.host.dir, u.name+".log") }
+
 func (u *unit) load() {
 	var err error
 	u.unitFile, err = parseUnitFile(u.host.read("/etc/systemd/system/" + u.name + ".service"))
@@ -109,7 +111,7 @@ func (u *unit) start(ctx context.Context, delay time.Duration) {
 	script := fmt.Sprintf("sleep %g; exec runuser -u %s -- %s", delay.Seconds(), u.user, u.execStart)
 	cmd := u.host.command(context.WithoutCancel(ctx), "sh", "-c", script)
 	cmd.Env = append(cmd.Env, programs[path.Base(u.program())].smallFiles...)
-	u.process = must.Get(spawn.Start(u.String(), filepath.Join(u.host.dir, u.name+".log"), cmd))
+	u.process = must.Get(spawn.Start(u.String(), u.logFile(), cmd))
 }
 
 // stop fails where systemd would have to kill the program.

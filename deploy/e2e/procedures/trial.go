@@ -1,6 +1,7 @@
 package procedures
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -132,7 +133,7 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 	// No step of the setup is left out, so a shorter patience would only fail it on a busy machine.
 	s.limit.Patience = patience
 	s.playSections(ctx, p.setup...)
-	s.release, s.limit.Patience = thisRelease, s.Patience
+	s.release, s.limit.Patience = cmp.Or(p.to, thisRelease), s.Patience
 	return p.task
 }
 

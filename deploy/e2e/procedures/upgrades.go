@@ -14,7 +14,8 @@ func upgradeOf(name string, install section, headings ...string) procedure {
 	return procedure{
 		name: name, from: release8, setup: []section{install},
 		task: []section{
-			newSection(upgradePage, hasBackup, "Upgrade"), newSection(upgradePage, install.reached, headings...),
+			newSection(upgradePage, hasBackup("before-upgrade.tar"), "Upgrade"),
+			newSection(upgradePage, install.reached, headings...),
 		},
 	}
 }
