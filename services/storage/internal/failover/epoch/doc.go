@@ -2,6 +2,9 @@
 // truncated. Every decision depends only on what its caller passes in; the package touches no disk, network, clock or
 // lock, so that a simulation can run the production code.
 //
+// services/storage/docs/ELECTION-SAFETY.md says why these decisions lose no confirmed message. It leads from six
+// invariants to the rules of rules.go, and says where the argument ends. A new rule needs its place on that page.
+//
 // An epoch is the period of one master: a number, a random id, and the offset at which it began. A log's epoch history
 // says which master wrote which bytes; package epochs defines it. A node saves it in its Lineage, with its role and its
 // promise. A node is complete if it still has every message that it has ever confirmed.
