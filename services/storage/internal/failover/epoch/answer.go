@@ -67,7 +67,7 @@ func LineageForCopying(l Lineage, end int64) Lineage {
 // DecideFollowPlan checks a first answer against what the slave knows itself, so that a faulty upstream cannot make it
 // truncate more than the epochs ask for, and plans what to do.
 func DecideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan {
-	return disabledRules(0).decideFollowPlan(o, a)
+	return allEnabled.decideFollowPlan(o, a)
 }
 
 func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan {

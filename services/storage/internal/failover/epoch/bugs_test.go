@@ -10,7 +10,7 @@ import (
 // settledAfter plays a trace and settles; the logs and lists of all nodes must be equal then.
 func settledAfter(t *testing.T, c simConfig, trace string) *simState {
 	t.Helper()
-	s := newSim(0, c)
+	s := newSim(allEnabled, c)
 	for _, a := range parseTrace(trace) {
 		if !s.apply(a) {
 			t.Fatalf("%s could not happen", a)
@@ -20,7 +20,7 @@ func settledAfter(t *testing.T, c simConfig, trace string) *simState {
 	s.settle()
 	s.check()
 	if s.viol != "" {
-		t.Fatalf("%s\n%s", s.viol, describe(0, c, parseTrace(trace)))
+		t.Fatalf("%s\n%s", s.viol, describe(allEnabled, c, parseTrace(trace)))
 	}
 	for i := range s.n[1:] {
 		if !slices.Equal(s.n[0].lin.Epochs, s.n[i+1].lin.Epochs) {
@@ -77,8 +77,8 @@ func TestACopiedEpochIsNotContinued(t *testing.T) {
 		t.Error("goes on with an epoch that another node holds")
 	}
 	tr := parseTrace("promote 1 2 0; clean 0; restart 0; promote 0 7 1; half 0 1; put 1; put 0")
-	if v, _ := replay(0, conf(2, false, 0), tr); v != "" {
-		t.Errorf("%s\n%s", v, describe(0, conf(2, false, 0), tr))
+	if v, _ := replay(allEnabled, conf(2, false, 0), tr); v != "" {
+		t.Errorf("%s\n%s", v, describe(allEnabled, conf(2, false, 0), tr))
 	}
 }
 
@@ -87,8 +87,8 @@ func TestACopiedEpochIsNotContinued(t *testing.T) {
 func TestRequiredIsRaised(t *testing.T) {
 	c := group(5, 1)
 	tr := parseTrace("put 0; catchup 1; required 4 1; required 3 1; required 2 1; required 1 1; required 0 1; crash 0; crash 1; promote 2 28")
-	if v, _ := replay(0, c, tr); v != "" {
-		t.Errorf("%s\n%s", v, describe(0, c, tr))
+	if v, _ := replay(allEnabled, c, tr); v != "" {
+		t.Errorf("%s\n%s", v, describe(allEnabled, c, tr))
 	}
 }
 
@@ -96,14 +96,14 @@ func TestRequiredIsRaised(t *testing.T) {
 func TestRequiredIsLowered(t *testing.T) {
 	c := group(5, 2)
 	tr := parseTrace("cut 0 2; cut 0 3; cut 0 4; required 0 0; follow 1 0; ack 1; put 0; catchup 1; crash 0; crash 1; promote 2 28")
-	if v, _ := replay(0, c, tr); v != "" {
-		t.Errorf("%s\n%s", v, describe(0, c, tr))
+	if v, _ := replay(allEnabled, c, tr); v != "" {
+		t.Errorf("%s\n%s", v, describe(allEnabled, c, tr))
 	}
 }
 
 // TestTwoCandidatesOfOneNumber: a node that promised the one that did not become master follows the other.
 func TestTwoCandidatesOfOneNumber(t *testing.T) {
-	s := newSim(0, group(5, 2))
+	s := newSim(allEnabled, group(5, 2))
 	for _, a := range parseTrace("promote 1 11 2; crash 1; promote 2 28; follow 0 2") {
 		if !s.apply(a) {
 			t.Errorf("%s could not happen: %v", a, s.n[0].lin)

@@ -43,11 +43,11 @@ func TestPart(t *testing.T) {
 func TestRank(t *testing.T) {
 	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for end, want := range map[int64]Rank{0: {1, 0}, 699: {1, 699}, 700: {2, 700}, 899: {2, 899}, 900: {4, 900}, 5000: {4, 5000}} {
-		if got := disabledRules(0).rankLog(l, end); got != want {
+		if got := allEnabled.rankLog(l, end); got != want {
 			t.Errorf("end %d: %v, want %v", end, got, want)
 		}
 	}
-	if disabledRules(0).rankLog(nil, 50) != (Rank{0, 50}) || !RanksBelow(Rank{1, 900}, Rank{2, 0}) || !RanksBelow(Rank{2, 1}, Rank{2, 2}) || RanksBelow(Rank{2, 2}, Rank{2, 2}) {
+	if allEnabled.rankLog(nil, 50) != (Rank{0, 50}) || !RanksBelow(Rank{1, 900}, Rank{2, 0}) || !RanksBelow(Rank{2, 1}, Rank{2, 2}) || RanksBelow(Rank{2, 2}, Rank{2, 2}) {
 		t.Error("ranks are not ordered by epoch, then end")
 	}
 }
@@ -61,7 +61,7 @@ func TestAppendEpoch(t *testing.T) {
 		701:  {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(5, 701, 5)},
 		1000: {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3), entryOf(5, 1000, 5)},
 	} {
-		if got := disabledRules(0).appendEpoch(l, end, p); !slices.Equal(got, want) || CheckHistory(got) != nil {
+		if got := allEnabled.appendEpoch(l, end, p); !slices.Equal(got, want) || CheckHistory(got) != nil {
 			t.Errorf("end %d: %v, want %v", end, got, want)
 		}
 	}

@@ -250,7 +250,7 @@ func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, boo
 
 // DecideCandidateStep decides what a candidate does with the answers to its request for promises: after LeadCopy, which
 // uses SlaveState.CopySource, it decides again on the same answers. LeadWait ends the candidacy after RoundTimeout.
-func DecideCandidateStep(s LeadFacts) LeadDecision { return disabledRules(0).decideCandidateStep(s) }
+func DecideCandidateStep(s LeadFacts) LeadDecision { return allEnabled.decideCandidateStep(s) }
 
 func (w disabledRules) decideCandidateStep(s LeadFacts) LeadDecision {
 	if d, done := w.waitForQuorum(s); done {

@@ -121,8 +121,8 @@ type peerContact struct {
 }
 
 // Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only starts
-// elections: promises protect the confirmed messages, even if clocks are wrong. It has no clock, disk or network of its
-// own, forgets everything at a restart, and is not safe for concurrent use.
+// elections: promises protect the confirmed messages. It has no clock, disk or network of its own, forgets everything
+// at a restart, and is not safe for concurrent use.
 type Elector struct {
 	ElectorConfig
 	rules disabledRules
@@ -157,7 +157,7 @@ type Elector struct {
 }
 
 // NewElector makes the Elector of a process that starts.
-func NewElector(f ElectorConfig, s LocalState) *Elector { return disabledRules(0).newElector(f, s) }
+func NewElector(f ElectorConfig, s LocalState) *Elector { return allEnabled.newElector(f, s) }
 
 func (w disabledRules) newElector(f ElectorConfig, s LocalState) *Elector {
 	return &Elector{

@@ -123,7 +123,7 @@ type UpstreamState struct {
 // DecideFollow answers a FollowRequest, but does not grant the link. stepDown says that the slave knows of a newer
 // epoch, so this master must save AfterStepDown and end its waiting puts before it answers.
 func DecideFollow(u UpstreamState, r FollowRequest) (a FollowAnswer, stepDown bool) {
-	return disabledRules(0).decideFollow(u, r)
+	return allEnabled.decideFollow(u, r)
 }
 
 func (w disabledRules) decideFollow(u UpstreamState, r FollowRequest) (FollowAnswer, bool) {

@@ -88,7 +88,7 @@ type LeadDecision struct {
 
 // DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. A
 // promotion, however, needs the best-ranked log from the outset, and answers a newer epoch with a still higher one.
-func DecideLead(s LeadFacts) LeadDecision { return disabledRules(0).decideLead(s) }
+func DecideLead(s LeadFacts) LeadDecision { return allEnabled.decideLead(s) }
 
 func (w disabledRules) decideLead(s LeadFacts) LeadDecision {
 	if s.HasFailover && s.MembersAgreed && !s.IsPromotion {
@@ -106,6 +106,9 @@ func (w disabledRules) decideLead(s LeadFacts) LeadDecision {
 		}
 	}
 	if d, done := waitForMissingLog(s); done { // This comes first, as a copy would take the place of the missing files.
+		return d
+	}
+	if d, done := waitForTwinEpoch(s); done {
 		return d
 	}
 	if d, done := w.decideByPeerLogs(s); done {
@@ -210,13 +213,48 @@ func (w disabledRules) decideByPeerEpochs(s LeadFacts) (LeadDecision, bool) {
 	elected := s.Lineage.EpochHasMajority && own == s.Lineage.Epochs.Last().Key()
 	for _, h := range s.Peers {
 		if k := h.HighestEpoch(); k.Number > 0 && k.Number == own.Number && k.ID != own.ID && !w.isConflictOutvoted(elected, s.Lineage.Epochs, h.Epochs) {
-			return LeadDecision{
-				Action: LeadWait, Reason: ReasonEpochConflict,
-				Remedy: fmt.Sprintf("node %d knows another epoch %d: %s", h.NodeID, k.Number, RemedyEpochConflict),
-			}, true
+			return waitOnEpochConflict(h.NodeID, k), true
 		}
 	}
 	return LeadDecision{}, false
+}
+
+// waitForTwinEpoch refuses a promotion beside a log of another epoch with the same number, if that epoch may have
+// confirmed messages: ranks cannot tell the two apart. Without force, such epochs need two quorums that share no node.
+func waitForTwinEpoch(s LeadFacts) (LeadDecision, bool) {
+	required := s.groupAcks().Min
+	if !s.IsPromotion || s.Force || 2*required < s.NumNodes {
+		return LeadDecision{}, false
+	}
+	local := s.Lineage.Epochs.Last().Key()
+	for _, h := range s.Peers {
+		twin := h.Epochs.Last()
+		if twin.Epoch != local.Number || twin.Key() == local || h.End <= twin.Start {
+			continue
+		}
+		if s.countPossibleFollowers(twin.Key()) > required {
+			return waitOnEpochConflict(h.NodeID, twin.Key()), true
+		}
+	}
+	return LeadDecision{}, false
+}
+
+// countPossibleFollowers counts the peers that are in an epoch, have lost their history, or have not responded.
+func (s LeadFacts) countPossibleFollowers(epoch epochs.Key) int {
+	count := s.NumNodes - 1
+	for _, h := range s.Peers {
+		if !h.hasNoEpochs() && h.Epochs.Last().Key() != epoch {
+			count--
+		}
+	}
+	return count
+}
+
+func waitOnEpochConflict(nodeID int64, other epochs.Key) LeadDecision {
+	return LeadDecision{
+		Action: LeadWait, Reason: ReasonEpochConflict,
+		Remedy: fmt.Sprintf("node %d knows another epoch %d: %s", nodeID, other.Number, RemedyEpochConflict),
+	}
 }
 
 // decideByPeerLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a
@@ -292,7 +330,9 @@ func (w disabledRules) waitForCompleteNodes(s LeadFacts) (LeadDecision, bool) {
 			continue
 		}
 		peers++
-		if h.Complete {
+		// A log whose lineage file was removed ranks lowest, whatever it has confirmed.
+		hasLostHistory := h.End > 0 && h.hasNoEpochs() && len(s.Lineage.Epochs) > 0
+		if h.Complete && !hasLostHistory {
 			complete++
 		}
 		if !h.hasNoEpochs() {

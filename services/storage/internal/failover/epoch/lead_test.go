@@ -22,6 +22,38 @@ func TestAPromotionByMostNodesIsElected(t *testing.T) {
 	}
 }
 
+func TestANodeThatHasLostItsHistoryCompletesNoQuorum(t *testing.T) {
+	for _, groupHasEpochs := range []bool{true, false} { // A group without epochs has just left RocketMQ.
+		s := startingMaster(PeerState{End: 100, Complete: true, GavePromise: true})
+		s.IsPromotion, s.ProposedEpoch = true, keyOf(2, 2)
+		want := ReasonNotEnoughNodes
+		if !groupHasEpochs {
+			s.Lineage.Epochs, want = nil, ""
+		}
+		if d := DecideLead(s); d.Reason != want {
+			t.Errorf("the group has epochs: %t; the decision is %+v, want the reason %q", groupHasEpochs, d, want)
+		}
+	}
+}
+
+func TestAPromotionDoesNotRankTwoEpochsWithOneNumber(t *testing.T) {
+	for _, tc := range []struct {
+		nodes, required int
+		peersEpochID    uint64
+		force           bool
+		reason          string
+	}{{5, 3, 7, false, ReasonEpochConflict}, {5, 3, 7, true, ""}, {5, 3, 2, false, ""}, {2, 1, 7, false, ""}} {
+		peers := epochs.History{entryOf(1, 0, 1), entryOf(2, 40, tc.peersEpochID)}
+		s := startingMaster(PeerState{Epochs: peers, End: 70, Complete: true, GavePromise: true})
+		s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}
+		s.NumNodes, s.RequiredSlaves, s.Lineage.GroupAcks = tc.nodes, tc.required, RequiredAcks{tc.required, tc.required, 0}
+		s.IsPromotion, s.Force, s.ProposedEpoch = true, tc.force, keyOf(3, 3)
+		if d := DecideLead(s); d.Reason != tc.reason {
+			t.Errorf("%+v: %+v", tc, d)
+		}
+	}
+}
+
 func TestWithFailoverADivergedMasterStepsDown(t *testing.T) {
 	for failover, want := range map[bool]LeadAction{false: LeadWait, true: LeadStepDown} {
 		s := startingMaster(PeerState{Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}, End: 50, Complete: true})

@@ -72,7 +72,7 @@ type Lineage struct {
 func (l Lineage) HighestEpoch() epochs.Key { return higherEpoch(l.Epochs.Last().Key(), l.Promised) }
 
 // Complete reports whether the node still has everything that it ever confirmed.
-func (l Lineage) Complete() bool { return disabledRules(0).complete(l) }
+func (l Lineage) Complete() bool { return allEnabled.complete(l) }
 
 func (w disabledRules) complete(l Lineage) bool {
 	return (!l.LacksHistory || !w.enabled(ruleEmpty)) && (!l.Unclean || !w.enabled(ruleComplete))
@@ -184,7 +184,7 @@ func CanSkipSave(saved, next Lineage) bool {
 // AfterEpochStart returns the lineage of a node that begins the epoch of d, a LeadNow, at the end of its log. That
 // log is durable up to flushed.
 func AfterEpochStart(l Lineage, end, flushed int64, d LeadDecision, r Role) Lineage {
-	return disabledRules(0).afterEpochStart(l, end, flushed, d, r)
+	return allEnabled.afterEpochStart(l, end, flushed, d, r)
 }
 
 func (w disabledRules) afterEpochStart(l Lineage, end, flushed int64, d LeadDecision, r Role) Lineage {

@@ -16,7 +16,7 @@ func (h PeerState) hasLostBytes() bool { return !h.Complete && h.DurableEnd > h.
 
 func (h PeerState) lacksLog() bool { return h.hasNoEpochs() || h.hasLostBytes() }
 
-func (h PeerState) rank() Rank { return disabledRules(0).rankLog(h.Epochs, h.End) }
+func (h PeerState) rank() Rank { return allEnabled.rankLog(h.Epochs, h.End) }
 
 // asPeerState describes this node, whose log ends at end, with the fields that show a missing log.
 func (l Lineage) asPeerState(end int64) PeerState {
@@ -128,7 +128,7 @@ func (s LeadFacts) missingBytesReason(h PeerState, logs []PeerState) string {
 	starts := !s.HasFailover && !s.IsPromotion && h.NodeID == s.NodeID
 	// After a crash DurableEnd lags behind what an async master has confirmed, so no log is sure to replace its own.
 	unsure := starts && !s.SyncMaster && !s.CleanStop && s.End <= s.First
-	had := disabledRules(0).rankLog(h.Epochs.StartedBelow(h.DurableEnd), h.DurableEnd)
+	had := allEnabled.rankLog(h.Epochs.StartedBelow(h.DurableEnd), h.DurableEnd)
 	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !RanksBelow(o.rank(), had) })
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {
 		return ""

@@ -115,7 +115,7 @@ type PromiseDecision struct {
 // candidate for. It repeats a promise that it has made before. An epoch too far above is accepted only if one of peers,
 // which may be nil, knows of one near it.
 func DecidePromise(l Lineage, r PromiseRequest, peers []PeerState) PromiseDecision {
-	return disabledRules(0).decidePromise(l, r, peers)
+	return allEnabled.decidePromise(l, r, peers)
 }
 
 func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerState) PromiseDecision {
@@ -165,7 +165,7 @@ type FollowPermission struct {
 // a promise, so min(required + 1, n - 1) peers have to respond first, n being the size of the set and required the
 // highest that one of them uses. Peers that may have forgotten too count only when all peers respond.
 func DecideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) FollowPermission {
-	return disabledRules(0).decideFollowWithoutPromise(l, peers, n, required)
+	return allEnabled.decideFollowWithoutPromise(l, peers, n, required)
 }
 
 func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) FollowPermission {

@@ -27,7 +27,7 @@ const (
 
 // ReadableEnd returns how far readers may see on a writable master, and which watermark limits that. The caller only
 // raises its own watermark: when the result is lower, as after slaves have returned, it does not move.
-func ReadableEnd(p MasterProgress) (int64, LimitingWatermark) { return disabledRules(0).readableEnd(p) }
+func ReadableEnd(p MasterProgress) (int64, LimitingWatermark) { return allEnabled.readableEnd(p) }
 
 func (w disabledRules) readableEnd(p MasterProgress) (int64, LimitingWatermark) {
 	n, by := p.Written, LimitWritten
@@ -58,8 +58,8 @@ func Outranked(l Lineage, peers []PeerState) bool {
 	return false
 }
 
-// HasEpochConflict reports whether a peer accepts writes in an epoch with this node's number and another id. Only a
-// forced promotion can lead to that; neither master may go on.
+// HasEpochConflict reports whether a peer accepts writes in an epoch with this node's number and another id. That takes
+// a forced promotion, or an ha.required of at least half the nodes. Neither master may go on.
 func HasEpochConflict(l Lineage, peers []PeerState) bool {
 	for _, h := range peers {
 		if p, own := h.HighestEpoch(), l.HighestEpoch(); h.WritableMaster && p.Number == own.Number && p.ID != own.ID {

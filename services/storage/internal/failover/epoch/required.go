@@ -114,7 +114,7 @@ func (w disabledRules) waitForLoweredAcksQuorum(s LeadFacts) (LeadDecision, bool
 // AfterPeerPoll returns the lineage of a writable master that has polled its peers, in a group of n nodes. everywhere
 // says that each peer has all that the log had when this master began to confirm puts by its own ha.required.
 func AfterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
-	return disabledRules(0).afterPeerPoll(l, required, n, peers, everywhere)
+	return allEnabled.afterPeerPoll(l, required, n, peers, everywhere)
 }
 
 func (w disabledRules) afterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {

@@ -1,35 +1,35 @@
 package epoch
 
-// rule names one of the rules without which data can be lost. The code that applies a rule names it; only the
-// simulation disables one.
-type rule uint64
+// rule names one of the rules of elections and promotions. The code that applies a rule names it; only the simulation
+// disables one. services/storage/docs/ELECTION-SAFETY.md says which rules prevent a loss of data.
+type rule uint8
 
 const (
-	rulePromise     rule = 1 << iota // a peer that responds has promised, and follows nothing lower
-	ruleStaleEpoch                   // an upstream refuses a slave that has promised a higher epoch
-	ruleReached                      // logs rank by the highest epoch whose start they have reached
-	ruleQuorum                       // a promotion needs responses of N - required complete nodes
-	ruleComplete                     // nodes that may lack something do not count
-	ruleStartOrder                   // a starting master copies the best-ranked log among its peers
-	ruleNotWritable                  // a master that does not accept writes refuses slaves
-	ruleChainAhead                   // a slave never truncates a node that is merely ahead of it
-	ruleOwnStart                     // reports below the start of the local epoch confirm nothing
-	ruleFlushed                      // Readable never passes Flushed with sync flush
-	ruleDropLinks                    // a new epoch closes the links
-	ruleDropEmpty                    // a new epoch drops every entry at or past the end
-	ruleKeep                         // bytes that do not fit into rollback/ are not truncated
-	ruleNewNumber                    // a new number is above every peer's numbers
-	ruleStartQuorum                  // a starting master needs the quorum as well
-	ruleEmpty                        // a node that has forgotten its promises polls its peers and promises first
-	ruleEndPuts                      // a step-down ends the waiting puts
-	ruleMinAcks                      // a quorum counts by the lowest ha.required that messages were confirmed by
-	ruleLowered                      // a lower ha.required needs a new epoch
-	ruleInformed                     // the nodes that do not know of a lower ha.required must be too few for a quorum
-	ruleEverywhere                   // a higher ha.required counts only when all nodes have the earlier messages
-	ruleMaxFirst                     // all nodes learn of a higher ha.required before a quorum relies on it
-	ruleElected                      // of two epochs with one number, nodes follow the one that a majority has promised
-	ruleFlushFirst                   // a master that counts as complete after a loss of power flushes its log before its epoch
-	ruleOnlyFlushed                  // a new epoch records only the flushed part of the log as durable
+	rulePromise     rule = iota + 1 // a peer that responds has promised, and follows nothing lower
+	ruleStaleEpoch                  // an upstream refuses a slave that has promised a higher epoch
+	ruleReached                     // logs rank by the highest epoch whose start they have reached
+	ruleQuorum                      // a promotion needs responses of N - required complete nodes
+	ruleComplete                    // nodes that may lack something do not count
+	ruleStartOrder                  // a starting master copies the best-ranked log among its peers
+	ruleNotWritable                 // a master that does not accept writes refuses slaves
+	ruleChainAhead                  // a slave never truncates a node that is merely ahead of it
+	ruleOwnStart                    // reports below the start of the local epoch confirm nothing
+	ruleFlushed                     // Readable never passes Flushed with sync flush
+	ruleDropLinks                   // a new epoch closes the links
+	ruleDropEmpty                   // a new epoch drops every entry at or past the end
+	ruleKeep                        // bytes that do not fit into rollback/ are not truncated
+	ruleNewNumber                   // a new number is above every peer's numbers
+	ruleStartQuorum                 // a starting master needs the quorum as well
+	ruleEmpty                       // a node that has forgotten its promises polls its peers and promises first
+	ruleEndPuts                     // a step-down ends the waiting puts
+	ruleMinAcks                     // a quorum counts by the lowest ha.required that messages were confirmed by
+	ruleLowered                     // a lower ha.required needs a new epoch
+	ruleInformed                    // the nodes that do not know of a lower ha.required must be too few for a quorum
+	ruleEverywhere                  // a higher ha.required counts only when all nodes have the earlier messages
+	ruleMaxFirst                    // all nodes learn of a higher ha.required before a quorum relies on it
+	ruleElected                     // of two epochs with one number, nodes follow the one that a majority has promised
+	ruleFlushFirst                  // a master that counts as complete after a loss of power flushes its log before its epoch
+	ruleOnlyFlushed                 // a new epoch records only the flushed part of the log as durable
 
 	// Rules of automatic failover. Without most of them no data is lost, but a master is replaced needlessly or late.
 
@@ -73,9 +73,14 @@ const (
 	ruleAgreedPair   // a node whose members are not agreed does without the witness
 	ruleBothNodes    // if a master may have been alone, all nodes must vote, also without ha.witness
 	ruleSlaveStops   // a master goes on alone at once when its slave announces its stop
+
+	firstSimulatedRule // The simulations number their own rules from here.
 )
 
-// disabledRules is a set of rules. Production code uses the zero value: every rule is enabled.
-type disabledRules rule
+// disabledRules has the one or two rules that a simulation leaves out.
+type disabledRules [2]rule
 
-func (w disabledRules) enabled(r rule) bool { return rule(w)&r == 0 }
+// allEnabled is what production code uses.
+var allEnabled disabledRules
+
+func (w disabledRules) enabled(r rule) bool { return r != w[0] && r != w[1] }

@@ -83,11 +83,11 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			tr := parseTrace(tc.trace)
-			if v, _ := replay(disabledRules(tc.rule), tc.c, tr); !strings.HasPrefix(v, tc.breaks) {
-				t.Errorf("without the rule: %q, want %s\n%s", v, tc.breaks, describe(disabledRules(tc.rule), tc.c, tr))
+			if v, _ := replay(disabledRules{tc.rule}, tc.c, tr); !strings.HasPrefix(v, tc.breaks) {
+				t.Errorf("without the rule: %q, want %s\n%s", v, tc.breaks, describe(disabledRules{tc.rule}, tc.c, tr))
 			}
-			if v, _ := replay(0, tc.c, tr); v != "" {
-				t.Errorf("with the rule: %s\n%s", v, describe(0, tc.c, tr))
+			if v, _ := replay(allEnabled, tc.c, tr); v != "" {
+				t.Errorf("with the rule: %s\n%s", v, describe(allEnabled, tc.c, tr))
 			}
 		})
 	}
@@ -105,7 +105,7 @@ func TestWalksFindMissingRules(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range tc.seeds {
-				if s, _ := walk(disabledRules(tc.rule), seed); s.viol != "" {
+				if s, _ := walk(disabledRules{tc.rule}, seed); s.viol != "" {
 					return
 				}
 			}

@@ -33,8 +33,8 @@ const (
 
 // Rules of the neighbours, which only the simulation can switch off: they sit in commitlog.
 const (
-	ruleClipCheckpoint rule = 1 << (iota + 60) // the checkpoint is lowered at a truncation and a start
-	ruleNewReadable                            // a restart begins a new Readable
+	ruleClipCheckpoint rule = firstSimulatedRule + iota // the checkpoint is lowered at a truncation and a start
+	ruleNewReadable                                     // a restart begins a new Readable
 )
 
 type simStatus int8

@@ -57,9 +57,9 @@ func TestWalksWithLossesOfPowerAfterUnflushedElections(t *testing.T) {
 	walks, count := timedWalks(), map[string]int{}
 	for seed := *seedFlag; seed < *seedFlag+walks; seed++ {
 		c, trace := drawBacklogWalk(seed)
-		w := newWorld(0, c)
+		w := newWorld(allEnabled, c)
 		if v := w.playBacklog(trace); v != "" {
-			t.Fatalf("seed %d: %s\n%s", seed, v, explain(0, c, trace))
+			t.Fatalf("seed %d: %s\n%s", seed, v, explain(allEnabled, c, trace))
 		}
 		for what, n := range w.count {
 			count[what] += n
@@ -91,7 +91,7 @@ func TestBacklogWalksFindMissingRules(t *testing.T) {
 			t.Parallel()
 			for seed := tc.seed; seed < tc.seed+20_000; seed++ {
 				c, trace := drawBacklogWalk(seed)
-				if v := newWorld(disabledRules(tc.rule), c).playBacklog(trace); strings.HasPrefix(v, tc.breaks+":") {
+				if v := newWorld(disabledRules{tc.rule}, c).playBacklog(trace); strings.HasPrefix(v, tc.breaks+":") {
 					t.Logf("seed %d: %s", seed, v)
 					return
 				}
@@ -109,7 +109,7 @@ func TestWhoFlushesBeforeAnEpoch(t *testing.T) {
 			Peers: []PeerState{{NodeID: 1, Complete: true, GavePromise: true}},
 		}
 		change(&s)
-		return disabledRules(0).leadNowDecision(s, true).FlushesFirst
+		return allEnabled.leadNowDecision(s, true).FlushesFirst
 	}
 	if elected(func(*LeadFacts) {}) {
 		t.Error("a node that a quorum has elected flushes first")

@@ -168,7 +168,7 @@ func (s syncScene) check(rules disabledRules, seeds uint64) string {
 func TestConfigSyncScenes(t *testing.T) {
 	t.Parallel()
 	for name, s := range syncScenes {
-		if v := s.check(0, min(sceneSeeds, 1+timedWalks()/200)); v != "" {
+		if v := s.check(allEnabled, min(sceneSeeds, 1+timedWalks()/200)); v != "" {
 			t.Errorf("%s: %s", name, v)
 		}
 	}
@@ -186,7 +186,7 @@ func TestConfigSyncScenesFindMissingRules(t *testing.T) {
 		{ruleSyncFutile, "none ever leads", "changes"},
 		{ruleSyncTables, "only an old table is back", "P11"},
 	} {
-		v := syncScenes[tc.scene].check(disabledRules(tc.rule), 1)
+		v := syncScenes[tc.scene].check(disabledRules{tc.rule}, 1)
 		if broken, _, found := strings.Cut(v, ":"); !found || !strings.Contains(tc.breaks, broken) {
 			t.Errorf("%q without rule %x breaks none of %q: %s", tc.scene, tc.rule, tc.breaks, v)
 		}
@@ -242,9 +242,9 @@ func TestConfigSyncWalks(t *testing.T) {
 	walks, count := timedWalks()/5, map[string]int{}
 	for seed := *seedFlag; seed < *seedFlag+walks; seed++ {
 		c, trace := drawSyncWalk(seed)
-		w := newWorld(0, c)
+		w := newWorld(allEnabled, c)
 		if w.play(trace) != "" {
-			t.Fatalf("seed %d: %s", seed, explain(0, c, trace))
+			t.Fatalf("seed %d: %s", seed, explain(allEnabled, c, trace))
 		}
 		for _, what := range []string{"relieved", "config sync leads"} {
 			count[what] += w.count[what]

@@ -81,7 +81,7 @@ func TestScenesWithDeaths(t *testing.T) {
 		"and its witness too":           {pair, "cut 0; reject 0 2 60", 1, 5},
 		"all killed in turn":            {three, "kill 0 0 1; kill 1 0 1; kill 2 0 20; measure; start 9", eitherMaster, 20},
 	} {
-		if v := s.check(0, min(sceneSeeds, 5+timedWalks()/100)); v != "" {
+		if v := s.check(allEnabled, min(sceneSeeds, 5+timedWalks()/100)); v != "" {
 			t.Errorf("%s: %s", name, v)
 		}
 	}
@@ -99,9 +99,9 @@ func TestWalksWithDeaths(t *testing.T) {
 					trace[i].what = "reject"
 				}
 			}
-			w := newWorld(0, c.seeing())
+			w := newWorld(allEnabled, c.seeing())
 			if w.play(trace) != "" {
-				t.Fatalf("seed %d: %s", seed, explain(0, c.seeing(), trace))
+				t.Fatalf("seed %d: %s", seed, explain(allEnabled, c.seeing(), trace))
 			}
 			signs += w.count["sees death"]
 		}

@@ -60,7 +60,7 @@ func (n *timedNode) checkSuccession(d LeadDecision) {
 		n.note("in doubt")
 		return
 	}
-	checked := n.w.rules == 0 && n.w.before == n.w.after
+	checked := n.w.rules == allEnabled && n.w.before == n.w.after
 	for id, r := range n.w.records {
 		if r.epoch == s.PreviousEpoch && checked && (r.at >= len(n.log) || n.log[r.at] != id) {
 			n.w.fail("P10: node %d calls a log complete that lacks record %d", n.id, r.at)
@@ -88,7 +88,7 @@ func TestOnlyALogThatMayLackMessagesIsInDoubt(t *testing.T) {
 		"lone master reboots":        {timedPair(), "kill 1 0 20; power 0 0 4; start 0", 0},
 		"pair that flushes, reboots": {flushing, "power 9 0 4; start 9", 0},
 	} {
-		w := newWorld(0, tc.c)
+		w := newWorld(allEnabled, tc.c)
 		for _, a := range parseTrace("wait 0 0 10; " + tc.trace + "; wait 0 0 60") {
 			w.apply(a)
 		}
@@ -127,7 +127,7 @@ func TestAGroupWaitsForAMissingLog(t *testing.T) {
 			ReasonLogLost, "was durable up to",
 		},
 	} {
-		w := newWorld(0, tc.c)
+		w := newWorld(allEnabled, tc.c)
 		for _, a := range parseTrace("wait 0 0 10; " + tc.trace + "; wait 0 0 60") {
 			w.apply(a)
 		}
@@ -155,7 +155,7 @@ func TestScenesOfLostLogsAndPower(t *testing.T) {
 		"slave's log is missing":    {timedPair(), "wait 0 0 40; kill 0; unmount 1; measure; start 0", 0, 14},
 		"one of three is missing":   {three, "wait 0 0 40; unmount 0", 1, 24},
 	} {
-		if v := s.check(0, min(sceneSeeds, 1+timedWalks()/100)); v != "" {
+		if v := s.check(allEnabled, min(sceneSeeds, 1+timedWalks()/100)); v != "" {
 			t.Errorf("%s: %s", name, v)
 		}
 	}
@@ -179,8 +179,8 @@ func walkWithMissingLogs(seed uint64) (c timedConfig, trace []simAct) {
 func TestWalksWithMissingLogs(t *testing.T) {
 	t.Parallel()
 	for seed := *seedFlag; seed < *seedFlag+timedWalks(); seed++ {
-		if c, trace := walkWithMissingLogs(seed); c.before.failover && newWorld(0, c).play(trace) != "" {
-			t.Fatalf("seed %d: %s", seed, explain(0, c, trace))
+		if c, trace := walkWithMissingLogs(seed); c.before.failover && newWorld(allEnabled, c).play(trace) != "" {
+			t.Fatalf("seed %d: %s", seed, explain(allEnabled, c, trace))
 		}
 	}
 }

@@ -94,9 +94,9 @@ func TestPairWalks(t *testing.T) {
 	walks, count := timedWalks(), map[string]int{}
 	for seed := *seedFlag; seed < *seedFlag+walks; seed++ {
 		c, trace := drawPairWalk(seed)
-		w := newWorld(0, c)
+		w := newWorld(allEnabled, c)
 		if w.play(trace) != "" {
-			t.Fatalf("seed %d: %s", seed, explain(0, c, trace))
+			t.Fatalf("seed %d: %s", seed, explain(allEnabled, c, trace))
 		}
 		for what, n := range w.count {
 			count[what] += n
@@ -183,7 +183,7 @@ func (c timedConfig) withFastSlave() timedConfig {
 func TestPairScenes(t *testing.T) {
 	t.Parallel()
 	for name, s := range pairScenes {
-		if v := s.check(0, min(sceneSeeds, 1+timedWalks()/100)); v != "" {
+		if v := s.check(allEnabled, min(sceneSeeds, 1+timedWalks()/100)); v != "" {
 			t.Errorf("%s: %s", name, v)
 		}
 	}
@@ -202,7 +202,7 @@ func TestPairScenesFindMissingRules(t *testing.T) {
 		{"WITNESSWAITS", ruleWitnessWaits, "link down, slave's clock fast", "changes"},
 		{"LEAVES", ruleSlaveStops, "slave stopped", "gap"},
 	} {
-		if v := pairScenes[tc.scene].check(disabledRules(tc.rule), sceneSeeds); !strings.HasPrefix(v, tc.breaks) {
+		if v := pairScenes[tc.scene].check(disabledRules{tc.rule}, sceneSeeds); !strings.HasPrefix(v, tc.breaks) {
 			t.Errorf("%q without %s does not break %s: %s", tc.scene, tc.name, tc.breaks, v)
 		}
 	}
@@ -235,7 +235,7 @@ func TestPairWalksFindMissingRules(t *testing.T) {
 			t.Parallel()
 			for seed := tc.seed; seed < tc.seed+20_000; seed++ {
 				c, trace := drawPairWalk(seed)
-				if v := newWorld(disabledRules(tc.rule), c).play(trace); losesData(v) {
+				if v := newWorld(disabledRules{tc.rule}, c).play(trace); losesData(v) {
 					t.Logf("%s: seed %d: %s", tc.name, seed, v)
 					return
 				}

@@ -8,7 +8,7 @@ import (
 // playRestore copies the folder of the stopped node 1, plays a trace, and starts one node on the copy and the others
 // empty. It reports whether the group then confirms puts.
 func playRestore(c timedConfig, trace string, onto int) (w *world, serves bool) {
-	w = newWorld(0, c)
+	w = newWorld(allEnabled, c)
 	play := func(trace string) {
 		for _, a := range parseTrace(trace) {
 			w.apply(a)
@@ -63,7 +63,7 @@ func TestASlaveThatWasAwayIsNotTakenForARestore(t *testing.T) {
 // The record names the node, by an id that a later folder has confirmed messages under.
 func TestTheWitnessElectsNoNodeOnAnEarlierFolder(t *testing.T) {
 	t.Parallel()
-	w := newWorld(0, timedPair())
+	w := newWorld(allEnabled, timedPair())
 	play := func(trace string) {
 		for _, a := range parseTrace(trace) {
 			w.apply(a)

@@ -34,7 +34,7 @@ func TestScenesFindMissingRules(t *testing.T) {
 		{"REFUSE", ruleRefuse, "master isolated", "P3"},
 		{"QUORUM", ruleStartQuorum, "slave isolated", "P2"},
 	} {
-		v := scenes[tc.scene].check(disabledRules(tc.rule), sceneSeeds)
+		v := scenes[tc.scene].check(disabledRules{tc.rule}, sceneSeeds)
 		if broken, _, found := strings.Cut(v, ":"); !found || !strings.Contains(tc.breaks, broken) {
 			t.Errorf("%q without %s breaks none of %q: %s", tc.scene, tc.name, tc.breaks, v)
 		}
@@ -47,21 +47,21 @@ func TestTimedWalksFindMissingRules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name   string
-		rule   rule
+		rules  disabledRules
 		breaks string
 		seed   uint64
 	}{
-		{"RELEASE", ruleRelease, "P8", 110},
-		{"SAMENUMBER", ruleElected, "P5", 236},
-		{"COMPLETE", ruleComplete, "P2", 407},
-		{"EMPTY", ruleEmpty, "P2", 1712},
-		{"REACHED", ruleReached, "P2", 1172},
-		{"LEAST", ruleMinAcks, "P2", 559},
-		{"PROMISE", rulePromise, "P7", 3},
-		{"PREVOTE and STICKY", rulePrevote | ruleSticky, "P9", 2191},
+		{"RELEASE", disabledRules{ruleRelease}, "P8", 110},
+		{"SAMENUMBER", disabledRules{ruleElected}, "P5", 236},
+		{"COMPLETE", disabledRules{ruleComplete}, "P2", 407},
+		{"EMPTY", disabledRules{ruleEmpty}, "P2", 1712},
+		{"REACHED", disabledRules{ruleReached}, "P2", 1172},
+		{"LEAST", disabledRules{ruleMinAcks}, "P2", 559},
+		{"PROMISE", disabledRules{rulePromise}, "P7", 3},
+		{"PREVOTE and STICKY", disabledRules{rulePrevote, ruleSticky}, "P9", 2191},
 	} {
 		for seed := tc.seed; ; seed++ {
-			if c, trace := drawWalk(seed); strings.HasPrefix(newWorld(disabledRules(tc.rule), c).play(trace), tc.breaks) {
+			if c, trace := drawWalk(seed); strings.HasPrefix(newWorld(tc.rules, c).play(trace), tc.breaks) {
 				t.Logf("%s: seed %d", tc.name, seed)
 				break
 			}

@@ -132,7 +132,7 @@ func (s scene) check(rules disabledRules, seeds uint64, checks ...func(*world)) 
 func TestScenes(t *testing.T) {
 	t.Parallel()
 	for name, s := range scenes {
-		if v := s.check(0, min(sceneSeeds, 1+timedWalks()/100)); v != "" {
+		if v := s.check(allEnabled, min(sceneSeeds, 1+timedWalks()/100)); v != "" {
 			t.Errorf("%s: %s", name, v)
 		}
 	}

@@ -36,12 +36,12 @@ const (
 	timedFile   = 1 << 30
 )
 
-// Rules that the caller of this package applies. They share their bits with the rules of the other simulation.
+// Rules that the caller of this package applies. They share their numbers with the rules of the other simulation.
 const (
-	ruleRelease    rule = 1 << (iota + 60) // a candidacy that fails ends
-	ruleNewest                             // a slave leaves its upstream for the master of a newer epoch
-	ruleRefuse                             // ha.failover implies ha.refuseWithoutReplicas
-	ruleFlushAlone                         // a master flushes what it confirms alone
+	ruleRelease    rule = firstSimulatedRule + iota // a candidacy that fails ends
+	ruleNewest                                      // a slave leaves its upstream for the master of a newer epoch
+	ruleRefuse                                      // ha.failover implies ha.refuseWithoutReplicas
+	ruleFlushAlone                                  // a master flushes what it confirms alone
 )
 
 // nodeSet has one bit for each node.

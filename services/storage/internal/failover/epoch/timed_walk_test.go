@@ -140,9 +140,9 @@ func TestTimedWalks(t *testing.T) {
 	walks, count := timedWalks(), map[string]int{}
 	for seed := *seedFlag; seed < *seedFlag+walks; seed++ {
 		c, trace := drawWalk(seed)
-		w := newWorld(0, c)
+		w := newWorld(allEnabled, c)
 		if w.play(trace) != "" {
-			t.Fatalf("seed %d: %s", seed, explain(0, c, trace))
+			t.Fatalf("seed %d: %s", seed, explain(allEnabled, c, trace))
 		}
 		count["ticks"] += w.step / tickSteps
 		for what, n := range w.count {

@@ -47,7 +47,7 @@ func walk(w disabledRules, seed uint64) (*simState, []simAct) {
 	if c.change = seed>>2%4 == 3; c.change && seed>>4%2 == 0 {
 		c = simConfig{nodes: 3, required: 1 + r.IntN(2), refuse: c.refuse, keep: simRecords, change: true}
 	}
-	c.archive = w == 0 && seed>>6%4 == 3 // Some missing rules show only when a master resumes.
+	c.archive = w == allEnabled && seed>>6%4 == 3 // Some missing rules show only when a master resumes.
 	s := newSim(w, c)
 	var tr, planned []simAct
 	if c.change && seed>>5%2 == 0 {
@@ -165,10 +165,10 @@ func TestWalks(t *testing.T) {
 			t.Parallel()
 			steps, did := 0, map[string]uint64{}
 			for seed := part; seed < walks; seed += parts {
-				s, tr := walk(0, seed)
+				s, tr := walk(allEnabled, seed)
 				if s.viol != "" {
-					tr = shortest(0, s.c, tr, s.viol)
-					t.Fatalf("seed %d: %s\n%s", seed, s.viol, describe(0, s.c, tr))
+					tr = shortest(allEnabled, s.c, tr, s.viol)
+					t.Fatalf("seed %d: %s\n%s", seed, s.viol, describe(allEnabled, s.c, tr))
 				}
 				steps += len(tr)
 				did[fmt.Sprintf("%d nodes", s.c.nodes)]++
