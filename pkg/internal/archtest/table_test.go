@@ -12,7 +12,7 @@ const (
 
 // testOnly packages may be imported by tests and by whoever has the right to anything.
 func testOnly() []string {
-	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/testkit/testmark", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/metadata/topics/topicstest", "pkg/internal/archtest", "services/internal/process/programtest", "services/internal/archive/bucket/buckettest", "services/storage/internal/derived/overlaptest"}
+	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/testkit/testmark", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/metadata/topics/topicstest", "pkg/internal/archtest", "services/internal/process/programtest", "services/internal/archive/bucket/buckettest", "services/storage/internal/derived/overlaptest", "services/proxy/internal/classic/classictest"}
 }
 
 // freeUnlessPure packages may be imported by all that are not pure.
@@ -226,9 +226,20 @@ func table() map[string]string {
 		"services/proxy/internal/suspend": "grpcx",
 		"services/proxy/internal/access":  "rocketmq rocketmq/remoting/frame rights grpcx grpcx/authz",
 		"services/proxy/internal/core":    "route filter client client/config client/coordinator backoff rocketmq access rights grpcx services/internal/datapath/node services/internal/lite/litehome gen",
-		"services/proxy/internal/classic": "network suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz services/internal/datapath/node services/internal/position services/internal/datapath/sendgroup peers services/internal/datapath/admission",
 
-		"services/proxy/internal/classic/mqadmin": "classic core route gen client client/config rights grpcx/authz rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting rocketmq/remoting/frame services/internal/datapath/node services/internal/datapath/sendgroup",
+		// The parts of classic, from the bottom up. The transport must not learn the codes of requests.
+		"services/proxy/internal/classic/transport":   "core grpcx rocketmq/record rocketmq/remoting rocketmq/remoting/frame",
+		"services/proxy/internal/classic/wire":        "classic/transport client client/config core filter gen grpcx/authz rocketmq rocketmq/record rocketmq/remoting/frame route services/internal/datapath/node",
+		"services/proxy/internal/classic/brokers":     "classic/transport classic/wire backoff client client/config client/coordinator core gen grpcx network rocketmq rocketmq/record route services/internal/datapath/node",
+		"services/proxy/internal/classic/requests":    "classic/transport classic/wire classic/brokers access client core grpcx/authz rights rocketmq/remoting/frame route",
+		"services/proxy/internal/classic/clients":     "classic/transport classic/wire classic/brokers classic/requests access client core gen grpcx rights rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame route",
+		"services/proxy/internal/classic/nameserver":  "classic/wire classic/brokers classic/requests access client/config peers rocketmq rocketmq/remoting/frame route",
+		"services/proxy/internal/classic/mqadmin":     "classic/transport classic/wire classic/brokers classic/requests classic/clients classic/nameserver client client/config core gen grpcx/authz rights rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting rocketmq/remoting/frame route services/internal/datapath/node services/internal/datapath/sendgroup",
+		"services/proxy/internal/classic/sends":       "classic/transport classic/wire classic/brokers classic/requests classic/clients access client client/coordinator core gen grpcx rights rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame route turn services/internal/datapath/admission services/internal/datapath/node services/internal/datapath/sendgroup",
+		"services/proxy/internal/classic/groups":      "classic/transport classic/wire classic/brokers classic/requests classic/clients access backoff client/config core gen rights rocketmq route",
+		"services/proxy/internal/classic/pulls":       "classic/transport classic/wire classic/brokers classic/requests classic/clients classic/groups backoff client client/config client/coordinator core filter gen rights rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame route suspend services/internal/datapath/node services/internal/position",
+		"services/proxy/internal/classic":             "classic/transport classic/wire classic/brokers classic/requests classic/clients classic/nameserver classic/mqadmin classic/sends classic/groups classic/pulls backoff client/coordinator core gen grpcx/authz network peers rights rocketmq/remoting/frame services/internal/datapath/node",
+		"services/proxy/internal/classic/classictest": "classic/transport classic/brokers classic/requests core rocketmq/remoting/frame route",
 
 		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/datapath/node services/internal/datapath/admission",
 		"services/proxy/internal/route":          "services/internal/process/loglevel network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/datapath/node services/internal/datapath/lane services/internal/epochs services/internal/lite/litehome services/internal/datapath/admission",

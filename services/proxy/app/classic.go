@@ -16,7 +16,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -176,7 +175,7 @@ func newClassicFront(
 	if front.Server, err = classic.New(o, shared); err != nil {
 		return nil, err
 	}
-	return front, front.AddRequestTypes(mqadmin.New(o, shared, front.Server).RequestTypes())
+	return front, nil
 }
 
 // actors stop in reverse: the ports close first.

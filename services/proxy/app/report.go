@@ -49,12 +49,12 @@ func (f *classicFront) reportTo(
 		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,
 		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
-	a.ClassicAddresses, a.HasAdvertisedAddress = f.BrokerAddresses(main[0].Addr()), f.HasAdvertisedAddress
+	a.ClassicAddresses, a.HasAdvertisedAddress = f.Brokers().Addresses(main[0].Addr()), f.Brokers().HasAdvertisedAddress
 	a.CheckReady = ready
 	a.DescribeClassicPorts = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
-			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.ProxiesInClientRoutes(),
+			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.NameServer().ProxiesInClientRoutes(),
 			Networks: networksOf(env.Machine), SpreadsBrokerGroups: true,
 		}
 		for _, port := range slices.Concat(allPorts(main, f.ports), f.vip.listening()) {

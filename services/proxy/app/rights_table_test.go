@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 )
 
 // result is the code and the text of an answer.
@@ -62,15 +63,15 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 				name := string(d.Get(i).Name())
 				tb.try(name, calls[name], true)
 			}
-			requests := classicRows(tb.may("Super").classic())
-			server, tools := new(classic.Server), new(mqadmin.Handlers).RequestTypes()
-			unknown := []classic.RequestType{{Code: 9999, Name: "(unknown)", Right: classic.AnyAccount}}
-			for _, k := range slices.Concat(server.ProducerRequestTypes(), server.ConsumerRequestTypes(),
+			rows := classicRows(tb.may("Super").classic())
+			tools := new(mqadmin.Handlers).RequestTypes()
+			unknown := []requests.Type{{Code: 9999, Name: "(unknown)", Right: requests.AnyAccount}}
+			for _, k := range slices.Concat(classic.ProducerRequestTypes(), classic.ConsumerRequestTypes(),
 				tools, unknown) {
-				if k.Handler == nil {
-					requests[k.Code] = classicRow(k.Code, 3, nil, "")
+				if !k.IsSupported() {
+					rows[k.Code] = classicRow(k.Code, 3, nil, "")
 				}
-				tb.try(fmt.Sprint(k.Code, " ", k.Name), requests[k.Code], false)
+				tb.try(fmt.Sprint(k.Code, " ", k.Name), rows[k.Code], false)
 			}
 			tb.out.Flush()
 			t.Logf("codes of the answers:\n%s", &page)

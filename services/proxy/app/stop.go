@@ -83,7 +83,7 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer
 	d := departure{log: env.Logger, limit: c.longestWait(node), look: func(ctx context.Context) holders {
 		view := announcer.View(ctx)
 		return holders{
-			connections: front.CountClientsToReroute(view), elsewhere: view.IsInOthersRoutes(),
+			connections: front.NameServer().CountClientsToReroute(view), elsewhere: view.IsInOthersRoutes(),
 			mayBeChosen: view.MayBeChosenByOthers(), groupIsDown: announcer.OwnGroupIsDown(),
 		}
 	}}
@@ -104,7 +104,7 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer
 			d.await(ctx)
 		}
 		if !announcer.SharesRoutes() {
-			announcer.WatchSuccessor(delay, front.RedirectRoutes)
+			announcer.WatchSuccessor(delay, front.NameServer().RedirectRoutes)
 		}
 		<-delay.Done()
 		return nil

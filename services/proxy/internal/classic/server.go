@@ -3,31 +3,33 @@ package classic
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/groups"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/nameserver"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/pulls"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/sends"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
-
-// requestTimeout bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
-const requestTimeout = 2500 * time.Millisecond
 
 // Options are the settings of a Server.
 type Options struct {
@@ -76,60 +78,98 @@ type Port struct {
 
 // Server serves connections. Its methods may be called concurrently, Run once.
 type Server struct {
-	opts          Options
-	core          *core.Core
-	requestTypes  map[int32]*RequestType
-	brokers       []*Broker
-	groups        *groupRegistry
-	clients       *clientRegistry
-	usedMemory    atomic.Int64 // the bytes that all connections hold
-	readBytes     atomic.Int64 // the part of these bytes that is reserved for reads
-	wokenPulls    wokenPullQueue
-	workers       workerPool
-	cpuPacer      grpcx.Pacer
-	resolvedHosts sync.Map // the host of an advertised address -> netip.Addr
+	opts         Options
+	env          *requests.Env
+	requestTypes map[int32]*requests.Type
 
-	acceptedConnCount  atomic.Uint32 // counts connections
-	sendDeadlines      sendDeadlines
-	sharedPullContexts sharedContexts
-	redirectAddresses  atomic.Pointer[map[string]string] // the addresses that RedirectRoutes has set
+	nameServer *nameserver.Service
+	clients    *clients.Service
+	groups     *groups.Service
+	pulls      *pulls.Service
+	sends      *sends.Service
 
-	shortensLongPolls atomic.Bool // says that long polls last briefHold at most
-
-	stopping     chan struct{} // closed when Run begins to stop
-	mu           sync.Mutex    // guards conns, and the closing of stopping
+	mu           sync.Mutex // guards the following, and the beginning of the stop
 	conns        map[*conn]bool
 	refusesConns bool // is set by SetRefusingConns
 	connReaders  sync.WaitGroup
 }
 
-// New makes a server for the requests of producers and consumers. It fails if a request declares no right.
+// New makes a server for the requests of producers, consumers and tools. It fails if a request declares no right.
 func New(o Options, c *core.Core) (*Server, error) {
-	s := &Server{opts: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
-	s.sendDeadlines.clientTimeout = o.ClientSendTimeout
-	s.wokenPulls.setUp(s)
-	for _, b := range c.Brokers() {
-		s.brokers = append(s.brokers, newBroker(s, b))
-	}
-	s.initSendLimits()
-	s.initPullLimits()
-	s.sharedPullContexts = sharedContexts{parent: tracing.Untraced(context.Background())}
-	s.groups, s.clients = newGroupRegistry(s.brokers), newClientRegistry()
+	env := newEnv(o, c)
+	s := &Server{opts: o, env: env, conns: map[*conn]bool{}, clients: clients.New(env)}
+	s.nameServer = nameserver.New(nameserver.Options{
+		AutoCreateTopics: o.AutoCreateTopics, DefaultQueueCount: o.DefaultQueueCount,
+		OnVIPRouteQuery: o.OnVIPRouteQuery, ProxyView: o.ProxyView, IsIsolatedFromPeers: o.IsIsolatedFromPeers,
+	}, env, partsOfConns(s, routesOf))
+	s.groups = groups.New(env, s.nameServer.TopicForRoute)
+	s.pulls = pulls.New(pulls.Options{MaxPullMessages: o.MaxPullMessages, MaxPullBytes: o.MaxPullBytes},
+		env, s.groups, s.clients, partsOfConns(s, pullsOf))
+	s.sends = sends.New(sends.Options{
+		AutoCreateTopics: o.AutoCreateTopics, DefaultQueueCount: o.DefaultQueueCount,
+		ClientSendTimeout: o.ClientSendTimeout, HasQueueLocks: s.groups.HasQueueLocks,
+	}, env, s.clients)
+	tools := mqadmin.New(mqadmin.Options{
+		AutoCreateTopics: o.AutoCreateTopics, DefaultQueueCount: o.DefaultQueueCount,
+		AllowsAdminChanges: s.allowsAdminChanges, PulledOffsets: s.pulls.PulledOffsets, BrokerData: brokerData,
+	}, env, s.clients)
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return int64(len(s.conns))
 	})
-	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.usedMemory.Load)
+	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold",
+		env.Transport.UsedMemory)
 	set.LogErr(o.Log)
-	return s, s.AddRequestTypes(slices.Concat(s.ProducerRequestTypes(), s.ConsumerRequestTypes()))
+	return s, s.AddRequestTypes(slices.Concat(ProducerRequestTypes(), ConsumerRequestTypes(), tools.RequestTypes()))
+}
+
+func newEnv(o Options, c *core.Core) *requests.Env {
+	env := &requests.Env{Core: c, ClusterName: o.ClusterName, Tracer: o.Tracer, Log: o.Log}
+	env.AddedProperties = wire.AddedProperties(o.ClusterName)
+	env.Transport = transport.NewServer(transport.Options{
+		MaxBody: o.MaxBody, MaxMemory: o.MaxMemory, Limits: &c.Limits,
+		MaxReadDelay: sends.MaxDelay(o.ClientSendTimeout),
+	})
+	env.Brokers = brokers.NewSet(brokers.Options{
+		Advertise: o.Advertise, Network: o.Network, PortsWithoutAdvertise: o.PortsWithoutAdvertise,
+		PortByBroker: o.PortByBroker, LogFailure: env.LogFailure,
+	}, c, c.Brokers())
+	return env
+}
+
+// NameServer returns the name server, through which the proxy steers clients to other proxies.
+func (s *Server) NameServer() *nameserver.Service { return s.nameServer }
+
+// Brokers returns the broker groups, which know the addresses at which clients reach them.
+func (s *Server) Brokers() *brokers.Set { return s.env.Brokers }
+
+// ShortenLongPolls makes a proxy that has left the routes hold pulls only briefly.
+func (s *Server) ShortenLongPolls() { s.pulls.ShortenLongPolls() }
+
+// allowsAdminChanges reports whether tools may change something. Where rights are enforced, they alone decide.
+func (s *Server) allowsAdminChanges() bool {
+	return s.opts.AllowAdminChanges || s.env.Core.Gate.EnforcesACLs()
 }
 
 func (s *Server) connections() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.conns))
+}
+
+// partsOfConns returns a function that lists one subject's state of all open connections.
+func partsOfConns[P any](s *Server, partOf func(*conn) P) func() []P {
+	return func() []P {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		parts := make([]P, 0, len(s.conns))
+		for c := range s.conns {
+			parts = append(parts, partOf(c))
+		}
+		return parts
+	}
 }
 
 // ServeConn takes over a connection, and returns at once.
@@ -139,14 +179,13 @@ func (s *Server) serveConnOnPort(nc net.Conn, port Port) {
 	c := newConn(s, nc, port)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Half of the memory is left to the requests of those that are connected.
-	full := int64(len(s.conns)+1)*connCost > s.opts.MaxMemory/2
-	if full || s.refusesConns || syncx.IsClosed(s.stopping) {
+	full := !s.env.Transport.HasMemoryForConns(len(s.conns) + 1)
+	if full || s.refusesConns || s.env.Transport.IsStopping() {
 		if full {
-			s.core.Limits.Reach(core.LimitRequests)
-			s.logFailure("Connect", c, errBusy)
+			s.env.Core.Limits.Reach(core.LimitRequests)
+			c.LogFailure("Connect", transport.ErrBusy)
 		}
-		go c.close() // Closing a TLS connection may block.
+		go c.Close() // Closing a TLS connection may block.
 		return
 	}
 	s.conns[c] = true
@@ -171,7 +210,7 @@ func (s *Server) ServeListener(
 			return
 		}
 		if err != nil { // such as too many open files
-			s.logFailure("Connect", nil, err)
+			s.env.LogFailure("Connect", err)
 			pause.Wait(ctx)
 			continue
 		}
@@ -192,133 +231,52 @@ func (s *Server) ServeListener(
 func (s *Server) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
-	all.Go(func() { s.resolveHosts(ctx) })
+	all.Go(func() { s.env.Brokers.ResolveHosts(ctx) })
 	all.Go(func() { s.watchRights(ctx) })
-	all.Go(func() { s.groups.watchSilentMembers(ctx) })
-	for _, b := range s.brokers {
-		all.Go(func() { b.runCoordinatorStream(ctx) })
-		all.Go(func() { b.watchQueueEnds(ctx) })
-		all.Go(func() { b.committer.run(ctx) })
+	all.Go(func() { s.groups.WatchSilentMembers(ctx) })
+	all.Go(func() { s.pulls.Run(ctx) })
+	for _, b := range s.env.Brokers.All() {
+		all.Go(func() { coordinatorStream{s, b}.run(ctx) })
 	}
 	<-ctx.Done()
 	all.Wait() // without the streams, the coordinators keep the members while they move to another proxy
 	s.mu.Lock()
-	close(s.stopping)
+	s.env.Transport.BeginStop()
 	for c := range s.conns {
 		all.Go(c.drain)
 	}
 	s.mu.Unlock()
 	all.Wait()
 	s.connReaders.Wait()
-	s.workers.stop()
+	s.env.Transport.StopWorkers()
 	return nil
 }
 
-// requestContext returns the context of a request. It does not end with the connection: a one-way send outlives that.
-func requestContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(tracing.Untraced(context.Background()), requestTimeout)
-}
-
-// handle carries out a request that is not a send.
-func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
-	var err error
-	if r.pull != nil {
-		a, err = r.pull.cleanUpAfterStep(s.resumePull(r.pull))
-	} else {
-		a, err = s.dispatchWithNewContext(k, r)
-	}
-	return s.recordAndBuildAnswer(k, r, a, err)
-}
-
-// recordAndBuildAnswer measures and logs the outcome of a request, and returns its answer.
-func (s *Server) recordAndBuildAnswer(k *RequestType, r *Request, a Answer, err error) Answer {
-	switch {
-	case err == nil:
-	case errors.Is(err, errParked):
-		return Answer{parked: true}
-	case errors.Is(r.earlyRefusal, errGoAway):
-		a = Answer{Code: goAway, Remark: remarkOf(err)}
-	default:
-		a = k.errorAnswer(r, err)
-	}
-	outcome := core.Outcome{Method: k.Name, Code: a.Code.String()}
-	s.core.Measure(context.Background(), outcome, time.Since(r.startedAt))
-	if err != nil && !syncx.IsClosed(s.stopping) && !errors.Is(err, errNotLogged) {
-		s.logThrottled(outcome, r.conn, err, logLevelOf(err))
-	}
-	return a
-}
-
-// dispatchWithNewContext gives a request its context, and carries it out.
-func (s *Server) dispatchWithNewContext(k *RequestType, r *Request) (Answer, error) {
-	r.startedAt = time.Now()
-	ctx, cancel := s.contextFor(r)
-	defer cancel()
-	return s.authorizeAndDispatch(ctx, k, r)
-}
-
-// authorizeAndDispatch checks the right of a request, and calls its handler.
-func (s *Server) authorizeAndDispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
-	err := r.earlyRefusal
-	if err == nil {
-		r.requestType, r.Caller = k, r.conn.authenticator.ClassicCaller(k.Name, r.Command, r.Body)
-		err = r.authorize()
-	}
-	switch {
-	case err != nil:
-	case k.Handler == nil:
-		err = k.UnsupportedError(r.Code)
-	case k.IsAdminChange && !s.AllowsAdminChanges():
-		err = errAdminDisabled(k.TandemctlCommand)
-	case k.IsAdminChange:
-		ctx, span := r.StartAdminChangeSpan(ctx)
-		a, err = k.Handler(ctx, r)
-		EndSpan(span, a, err)
-		r.audit(err)
-	default:
-		a, err = k.Handler(ctx, r)
-	}
-	return a, err
-}
-
-// logFailure logs an error that no client gets, unless it is nil. An outage is logged as Info, as each change of the
-// master brings one, and the polls of the broker group warn if it lasts.
-func (s *Server) logFailure(what string, c *conn, err error) {
-	if err == nil || syncx.IsClosed(s.stopping) {
+// SetRefusingConns ends all connections and refuses new ones, until it is called with false. Clients turn to their next
+// name server only when they have no connection to this one.
+func (s *Server) SetRefusingConns(on bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refusesConns = on; !on {
 		return
 	}
-	level := logLevelOf(err)
-	if core.Outage(err) {
-		level = slog.LevelInfo
+	for c := range s.conns {
+		go c.Close() // Closing a TLS connection may block.
 	}
-	s.logThrottled(core.Outcome{Method: what, Code: codeOf(err).String()}, c, err, level)
 }
 
-// LogFailure logs an error that the request's answer does not show, unless it is nil.
-func (r *Request) LogFailure(what string, err error) { r.conn.server.logFailure(what, r.conn, err) }
-
-// LogFailure logs an error that concerns no particular client, unless it is nil.
-func (b *Broker) LogFailure(what string, err error) { b.server.logFailure(what, nil, err) }
-
-// logLevelOf is Warn for the failures that are not the client's fault.
-func logLevelOf(err error) slog.Level {
-	class := errdefs.ClassOf(err)
-	if core.Outage(err) || class == errdefs.ResourceExhausted || class == errdefs.DataLoss {
-		return slog.LevelWarn
+// watchRights applies each change of the ACLs to the open connections, until ctx ends.
+func (s *Server) watchRights(ctx context.Context) {
+	for changed := s.env.Core.Gate.Changed(); ; {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+		changed = s.env.Core.Gate.Changed()
+		for _, c := range s.connections() {
+			c.groups.DropDeniedMembers()
+			c.pulls.WakePulls()
+		}
 	}
-	return slog.LevelInfo
-}
-
-// logThrottled reports a failure, unless one like it was just reported.
-func (s *Server) logThrottled(o core.Outcome, c *conn, err error, level slog.Level) {
-	if !s.core.MayLog(o) {
-		return
-	}
-	client := ""
-	if c != nil {
-		client = c.remoteAddrText
-	}
-	s.opts.Log.LogAttrs(context.Background(), level, "request of a classic client failed",
-		slog.String("method", o.Method), slog.String("code", o.Code), slog.String("client", client),
-		slog.String("error", fmt.Sprintf("%.2048s", err)))
 }

@@ -2,164 +2,188 @@ package classic
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/groups"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/nameserver"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/pulls"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/sends"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 )
 
-// RequestType describes the requests with one code: their handler, their right, and their entry in the manual.
-type RequestType struct {
-	Code int32
-	Name string // as in RocketMQ's RequestCode
-	// Handler is nil for a request that is not supported.
-	Handler func(context.Context, *Request) (Answer, error)
-	Right   Right
-	// codeForError chooses the code for an error; nil: codeOf.
-	codeForError func(*Request, error) Code
-	// runsOnReader says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
-	runsOnReader bool
-	// IsAdminChange says that the request is audited, and needs Options.AllowAdminChanges unless rights are enforced.
-	IsAdminChange    bool
-	About            string // describes the request in the manual
-	TandemctlCommand string // the command of tandemctl that does the same
-	// UnsupportedAdvice says what to do in place of a request that is not supported.
-	UnsupportedAdvice string
+// handler carries out a request.
+type handler = func(context.Context, *requests.Request) (wire.Answer, error)
+
+// on returns the handler that calls a method of one subject's state of the request's connection.
+func on[P any](partOf func(*conn) P, method func(P, context.Context, *requests.Request) (wire.Answer, error)) handler {
+	return func(ctx context.Context, r *requests.Request) (wire.Answer, error) {
+		return method(partOf(connOf(r)), ctx, r)
+	}
 }
 
-// These are the request codes that are needed outside the table.
-const (
-	sendWithLongNames   = 10
-	sendWithShortNames  = 310
-	replyWithLongNames  = 324
-	replyWithShortNames = 325
-	sendBatch           = 320
-	heartbeatCode       = 34
-	updateOffset        = 15
-	pullMessage         = 11
-	litePull            = 361
-	lockQueues          = 41
-	unlockQueues        = 42
-	// The proxy sends these requests to clients.
-	checkTransaction = 39
-	membersChanged   = 40
-	resetClient      = 220
-	pushReply        = 326
-)
+func connOf(r *requests.Request) *conn {
+	return r.Conn.Owner.(*conn) //nolint:errcheck // newConn has set it.
+}
 
-// ProducerRequestTypes lists the requests of producers, with those that all clients send.
-func (s *Server) ProducerRequestTypes() []RequestType {
-	return []RequestType{
+func routesOf(c *conn) *nameserver.Conn { return c.routes }
+func groupsOf(c *conn) *groups.Conn     { return c.groups }
+func pullsOf(c *conn) *pulls.Conn       { return c.pulls }
+func sendsOf(c *conn) *sends.Conn       { return c.sends }
+
+var routeRight = requests.Right{
+	Doc:   "any right on the topic",
+	Check: func(r *requests.Request) error { return connOf(r).routes.AuthorizeRoute(r) },
+}
+
+// brokerData returns a broker group's route entry for the client of a request.
+func brokerData(ctx context.Context, r *requests.Request, b *brokers.Broker) map[string]any {
+	return connOf(r).routes.BrokerData(ctx, r, b)
+}
+
+// ProducerRequestTypes lists the requests of producers, with those that all clients send. Sends have no Handler, and
+// neither have pulls: conn.serveFrame gives them to their subjects.
+func ProducerRequestTypes() []requests.Type {
+	types := []requests.Type{
 		{
-			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", Handler: s.queryRoute,
+			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", Handler: on(routesOf, (*nameserver.Conn).QueryRoute),
 			Right: routeRight, About: "get the queues of a topic",
 		},
 		{
-			Code: heartbeatCode, Name: "HEART_BEAT", Handler: s.heartbeat, runsOnReader: true,
-			Right: AnyAccount.WithNote("Sub on each group and topic that is to be registered"),
-			About: "register a client's producer and consumer groups",
+			Code: wire.Heartbeat, Name: "HEART_BEAT", Handler: on(groupsOf, (*groups.Conn).Heartbeat),
+			RunsOnReader: true,
+			Right:        requests.AnyAccount.WithNote("Sub on each group and topic that is to be registered"),
+			About:        "register a client's producer and consumer groups",
 		},
 		{
-			Code: 35, Name: "UNREGISTER_CLIENT", Handler: s.unregisterClient,
-			Right: AnyAccount, About: "remove a client from a group",
+			Code: 35, Name: "UNREGISTER_CLIENT", Handler: on(groupsOf, (*groups.Conn).UnregisterClient),
+			Right: requests.AnyAccount, About: "remove a client from a group",
 		},
 		{
-			Code: sendWithLongNames, Name: "SEND_MESSAGE", Handler: s.parseSend, codeForError: sendErrorCode,
-			Right: sendRight, About: "send a message",
+			Code: wire.SendWithLongNames, Name: "SEND_MESSAGE", CodeForError: sends.ErrorCode,
+			Right: sends.Right, About: "send a message",
 		},
 		{
-			Code: sendWithShortNames, Name: "SEND_MESSAGE_V2", Handler: s.parseSend, codeForError: sendErrorCode,
-			Right: sendRight, About: "send a message",
+			Code: wire.SendWithShortNames, Name: "SEND_MESSAGE_V2", CodeForError: sends.ErrorCode,
+			Right: sends.Right, About: "send a message",
 		},
 		{
-			Code: sendBatch, Name: "SEND_BATCH_MESSAGE", Handler: s.parseSend, codeForError: sendErrorCode,
-			Right: sendRight, About: "send a batch",
+			Code: wire.SendBatch, Name: "SEND_BATCH_MESSAGE", CodeForError: sends.ErrorCode,
+			Right: sends.Right, About: "send a batch",
 		},
 		{
-			Code: 37, Name: "END_TRANSACTION", Handler: s.endTransaction,
-			Right: AnyAccount.WithNote("Pub on the half message's topic"), About: "commit or roll back a transaction",
+			Code: 37, Name: "END_TRANSACTION", Handler: sends.EndTransaction,
+			Right: requests.AnyAccount.WithNote("Pub on the half message's topic"),
+			About: "commit or roll back a transaction",
 		},
 		{
-			Code: 370, Name: "RECALL_MESSAGE", Handler: s.recallMessage,
-			Right: OnTopic(rights.Pub), About: "recall a timed message",
+			Code: 370, Name: "RECALL_MESSAGE", Handler: on(sendsOf, (*sends.Conn).RecallMessage),
+			Right: requests.OnTopic(rights.Pub), About: "recall a timed message",
 		},
 		{
-			Code: replyWithLongNames, Name: "SEND_REPLY_MESSAGE", Handler: s.forwardReply,
-			Right: replyRight, About: "send a reply, which is not stored",
+			Code: wire.ReplyWithLongNames, Name: "SEND_REPLY_MESSAGE", Handler: on(sendsOf, (*sends.Conn).ForwardReply),
+			Right: sends.ReplyRight, About: "send a reply, which is not stored",
 		},
 		{
-			Code: replyWithShortNames, Name: "SEND_REPLY_MESSAGE_V2", Handler: s.forwardReply,
-			Right: replyRight, About: "send a reply, which is not stored",
+			Code: wire.ReplyWithShortNames, Name: "SEND_REPLY_MESSAGE_V2",
+			Handler: on(sendsOf, (*sends.Conn).ForwardReply),
+			Right:   sends.ReplyRight, About: "send a reply, which is not stored",
+		},
+	}
+	for i := range types {
+		types[i].IsFromProducer = true
+	}
+	return types
+}
+
+// ConsumerRequestTypes lists the requests of consumers.
+func ConsumerRequestTypes() []requests.Type {
+	return slices.Concat(queueRequestTypes(), groupRequestTypes())
+}
+
+// queueRequestTypes lists the requests about one queue.
+func queueRequestTypes() []requests.Type {
+	return []requests.Type{
+		{
+			Code: wire.PullMessage, Name: "PULL_MESSAGE",
+			About: "pull, with long polling", Right: pulls.Right,
+		},
+		{
+			Code: wire.LitePull, Name: "LITE_PULL_MESSAGE",
+			Right: pulls.Right, About: "pull, with long polling",
+		},
+		{
+			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: on(pullsOf, (*pulls.Conn).QueryOffset),
+			CodeForError: offsetQueryErrorCode,
+			Right:        requests.OnGroupAndTopic(requests.SubOrGet, "consumerGroup"),
+			About:        "get a consumer group's offset",
+		},
+		{
+			Code: wire.UpdateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: on(pullsOf, (*pulls.Conn).CommitOffset),
+			RunsOnReader: true,
+			Right:        requests.OnGroupAndTopic(requests.SubOrUpdate, "consumerGroup"),
+			About:        "commit an offset; only a backward seek or an admin tool can lower the offset",
+		},
+		{
+			Code: 29, Name: "SEARCH_OFFSET_BY_TIMESTAMP", Handler: on(pullsOf, (*pulls.Conn).SearchOffset),
+			Right: requests.OnTopic(requests.SubOrGet), About: "find the queue offset for a time",
+		},
+		{
+			Code: 30, Name: "GET_MAX_OFFSET", Handler: on(pullsOf, (*pulls.Conn).MaxOffset),
+			Right: requests.OnTopic(requests.SubOrGet), About: "get the highest offset of a queue",
+		},
+		{
+			Code: 31, Name: "GET_MIN_OFFSET", Handler: on(pullsOf, (*pulls.Conn).MinOffset),
+			Right: requests.OnTopic(requests.SubOrGet), About: "get the lowest offset of a queue",
+		},
+		{
+			Code: 32, Name: "GET_EARLIEST_MSG_STORETIME", Handler: pulls.EarliestStoreTime,
+			Right: requests.OnTopic(requests.SubOrGet), About: "get the store time of a queue's oldest message",
 		},
 	}
 }
 
-// ConsumerRequestTypes lists the requests of consumers.
-func (s *Server) ConsumerRequestTypes() []RequestType {
-	return []RequestType{
+// groupRequestTypes lists the requests that a client makes as a member of a consumer group.
+func groupRequestTypes() []requests.Type {
+	return []requests.Type{
 		{
-			Code: pullMessage, Name: "PULL_MESSAGE", Handler: s.handlePull,
-			About: "pull, with long polling", Right: pullRight,
+			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", Handler: on(sendsOf, (*sends.Conn).SendBack),
+			CodeForError: sendBackErrorCode,
+			Right:        requests.OnGroup(rights.Sub, "group").WithNote("Sub on the message's topic"),
+			About:        "retry a message later, or make it a dead letter",
 		},
 		{
-			Code: litePull, Name: "LITE_PULL_MESSAGE", Handler: s.handlePull,
-			Right: pullRight, About: "pull, with long polling",
+			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", Handler: on(groupsOf, (*groups.Conn).ListMembers),
+			CodeForError: codeOrNoAnswerForGo,
+			Right:        requests.OnGroup(requests.SubOrGet, "consumerGroup"),
+			About:        "list a consumer group's members on all proxies",
 		},
 		{
-			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: s.queryOffset, codeForError: offsetQueryErrorCode,
-			Right: OnGroupAndTopic(SubOrGet, "consumerGroup"), About: "get a consumer group's offset",
+			Code: wire.LockQueues, Name: "LOCK_BATCH_MQ", Handler: on(groupsOf, (*groups.Conn).LockBatch),
+			Right: groups.LockRight, About: "lock queues, for orderly consumers",
 		},
 		{
-			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: s.commitOffset, runsOnReader: true,
-			Right: OnGroupAndTopic(subOrUpdate, "consumerGroup"),
-			About: "commit an offset; only a backward seek or an admin tool can lower the offset",
+			Code: wire.UnlockQueues, Name: "UNLOCK_BATCH_MQ", Handler: on(groupsOf, (*groups.Conn).UnlockBatch),
+			Right: groups.LockRight, About: "unlock queues",
 		},
 		{
-			Code: 29, Name: "SEARCH_OFFSET_BY_TIMESTAMP", Handler: s.searchOffset,
-			Right: OnTopic(SubOrGet), About: "find the queue offset for a time",
+			Code: 46, Name: "CHECK_CLIENT_CONFIG", Handler: groups.CheckSubscription,
+			Right: requests.AnyAccount, About: "check an SQL92 filter",
 		},
 		{
-			Code: 30, Name: "GET_MAX_OFFSET", Handler: s.maxOffset,
-			Right: OnTopic(SubOrGet), About: "get the highest offset of a queue",
-		},
-		{
-			Code: 31, Name: "GET_MIN_OFFSET", Handler: s.minOffset,
-			Right: OnTopic(SubOrGet), About: "get the lowest offset of a queue",
-		},
-		{
-			Code: 32, Name: "GET_EARLIEST_MSG_STORETIME", Handler: s.earliestStoreTime,
-			Right: OnTopic(SubOrGet), About: "get the store time of a queue's oldest message",
-		},
-		{
-			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", Handler: s.sendBack, codeForError: sendBackErrorCode,
-			Right: OnGroup(rights.Sub, "group").WithNote("Sub on the message's topic"),
-			About: "retry a message later, or make it a dead letter",
-		},
-		{
-			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", Handler: s.listMembers, codeForError: codeOrNoAnswerForGo,
-			Right: OnGroup(SubOrGet, "consumerGroup"),
-			About: "list a consumer group's members on all proxies",
-		},
-		{
-			Code: lockQueues, Name: "LOCK_BATCH_MQ", Handler: s.lockBatch,
-			Right: lockRight, About: "lock queues, for orderly consumers",
-		},
-		{Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", Handler: s.unlockBatch, About: "unlock queues", Right: lockRight},
-		{
-			Code: 46, Name: "CHECK_CLIENT_CONFIG", Handler: s.checkSubscription,
-			Right: AnyAccount, About: "check an SQL92 filter",
-		},
-		{
-			Code: 400, Name: "QUERY_ASSIGNMENT", Handler: s.queryAssignment,
-			Right: assignmentRight, About: "get the queues assigned to a consumer in pull mode",
+			Code: 400, Name: "QUERY_ASSIGNMENT", Handler: on(groupsOf, (*groups.Conn).QueryAssignment),
+			Right: groups.AssignmentRight, About: "get the queues assigned to a consumer in pull mode",
 		},
 	}
 }
 
 // AddRequestTypes must be called before the first connection. It fails if a type declares no right.
-func (s *Server) AddRequestTypes(types []RequestType) error {
+func (s *Server) AddRequestTypes(types []requests.Type) error {
 	if s.requestTypes == nil {
-		s.requestTypes = map[int32]*RequestType{}
+		s.requestTypes = map[int32]*requests.Type{}
 	}
 	for _, k := range types {
 		if k.Right.Check == nil {
@@ -171,30 +195,13 @@ func (s *Server) AddRequestTypes(types []RequestType) error {
 }
 
 // unknownRequest stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
-var unknownRequest = &RequestType{
-	Name: "UNKNOWN_REQUEST", Right: AnyAccount, UnsupportedAdvice: "`tandemctl --help` lists the commands",
+var unknownRequest = &requests.Type{
+	Name: "UNKNOWN_REQUEST", Right: requests.AnyAccount, UnsupportedAdvice: "`tandemctl --help` lists the commands",
 }
 
-// UnsupportedError returns the error for a request that is not supported.
-func (k *RequestType) UnsupportedError(code int32) error {
-	return Refuse(NotSupported, "request type %d not supported: %s", code, k.UnsupportedAdvice)
-}
-
-func (s *Server) requestType(code int32) *RequestType {
+func (s *Server) requestType(code int32) *requests.Type {
 	if k := s.requestTypes[code]; k != nil {
 		return k
 	}
 	return unknownRequest
-}
-
-// errorAnswer returns the answer for an error.
-func (k *RequestType) errorAnswer(r *Request, err error) Answer {
-	a := Answer{Code: codeOf(err), Remark: remarkOf(err)}
-	if k.codeForError != nil {
-		a.Code = k.codeForError(r, err)
-	}
-	if a.Code == success && r.Language == frame.CPP { // see offsetQueryErrorCode
-		a.Fields = offsetAnswer(cppUnknownOffset).Fields
-	}
-	return a
 }

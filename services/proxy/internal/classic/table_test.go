@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 )
 
 var update = flag.Bool("update", false, "write the support page")
@@ -32,16 +33,16 @@ names the ACL permissions that the caller needs when [ACLs](../guides/acl.md) ar
 - TOOLS_CONSUMER is the consumer group that mqadmin uses to read messages.
 `
 
-func allRequests() []classic.RequestType {
-	s := new(classic.Server)
-	return slices.Concat(s.ProducerRequestTypes(), s.ConsumerRequestTypes(), new(mqadmin.Handlers).RequestTypes())
+func allRequests() []requests.Type {
+	return slices.Concat(classic.ProducerRequestTypes(), classic.ConsumerRequestTypes(),
+		new(mqadmin.Handlers).RequestTypes())
 }
 
 func supportPage() string {
-	var reading, changing, accounts, unsupported []classic.RequestType
+	var reading, changing, accounts, unsupported []requests.Type
 	for _, k := range new(mqadmin.Handlers).RequestTypes() {
 		switch {
-		case k.Handler == nil:
+		case !k.IsSupported():
 			unsupported = append(unsupported, k)
 		case k.IsAdminChange:
 			changing = append(changing, k)
@@ -55,10 +56,10 @@ func supportPage() string {
 	page.WriteString(pageHead)
 	for _, part := range []struct {
 		title string
-		kinds []classic.RequestType
+		kinds []requests.Type
 	}{
-		{"Name server and producers", new(classic.Server).ProducerRequestTypes()},
-		{"Consumers", new(classic.Server).ConsumerRequestTypes()},
+		{"Name server and producers", classic.ProducerRequestTypes()},
+		{"Consumers", classic.ConsumerRequestTypes()},
 		{"Tools", reading},
 		{
 			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses these requests " +
@@ -73,29 +74,29 @@ func supportPage() string {
 		},
 	} {
 		fmt.Fprintf(&page, "\n## %s\n\n| Requests | Needs |\n|---|---|\n", part.title)
-		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k classic.RequestType) string { return k.Right.Doc })
+		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k requests.Type) string { return k.Right.Doc })
 	}
 	page.WriteString("\n## Not supported\n\nFor a caller with an account, the proxy answers these requests with the " +
 		"error code 3 (not supported).\nIt gives the same answer to every request that this page does not list.\n\n")
-	writeGroups(&page, "- %s: %s.\n", unsupported, func(k classic.RequestType) string { return k.UnsupportedAdvice })
+	writeGroups(&page, "- %s: %s.\n", unsupported, func(k requests.Type) string { return k.UnsupportedAdvice })
 	return page.String()
 }
 
 // writeGroups writes the requests that have the same text together, at most five in a line.
 func writeGroups(
-	page *strings.Builder, format string, kinds []classic.RequestType, textOf func(classic.RequestType) string,
+	page *strings.Builder, format string, kinds []requests.Type, textOf func(requests.Type) string,
 ) {
 	var texts []string
-	requests := map[string][]string{}
+	byText := map[string][]string{}
 	for _, k := range kinds {
 		text := textOf(k)
-		if requests[text] == nil {
+		if byText[text] == nil {
 			texts = append(texts, text)
 		}
-		requests[text] = append(requests[text], fmt.Sprintf("%d %s (%s)", k.Code, k.Name, k.About))
+		byText[text] = append(byText[text], fmt.Sprintf("%d %s (%s)", k.Code, k.Name, k.About))
 	}
 	for _, text := range texts {
-		for line := range slices.Chunk(requests[text], 5) {
+		for line := range slices.Chunk(byText[text], 5) {
 			fmt.Fprintf(page, format, strings.Join(line, ",<br> "), text)
 		}
 	}
@@ -118,7 +119,7 @@ func TestTheSupportPage(t *testing.T) {
 			t.Errorf("%d is listed twice", k.Code)
 		}
 		seen[k.Code] = true
-		if k.Handler == nil && !strings.Contains(k.UnsupportedError(k.Code).Error(), "`tandemctl ") {
+		if !k.IsSupported() && !strings.Contains(k.UnsupportedError(k.Code).Error(), "`tandemctl ") {
 			t.Errorf("the refusal of %s names no replacement", k.Name)
 		}
 	}
@@ -128,7 +129,7 @@ func TestNoRequestIsServedWithoutARight(t *testing.T) {
 	if err := new(classic.Server).AddRequestTypes(allRequests()); err != nil {
 		t.Error(err)
 	}
-	withNew := append(allRequests(), classic.RequestType{Code: 1, Name: "NEW"})
+	withNew := append(allRequests(), requests.Type{Code: 1, Name: "NEW"})
 	if err := new(classic.Server).AddRequestTypes(withNew); !errors.Is(err, authz.ErrNoRight) {
 		t.Errorf("a request without a right: %v", err)
 	}

@@ -88,7 +88,7 @@ func (m *LiteMember) noteDelivery(b *route.Broker, change *coordinator.LiteChang
 	note(change.GetRemove(), owedRemoval)
 }
 
-// isSettled reports whether a change needs no place in the backlog. The successor of release 5 gets the whole copy.
+// isSettled reports whether a change needs no place in the backlog. The successor of 0.5.0 gets the whole copy.
 func isSettled(result *coordinator.LiteResult) bool {
 	return result.GetToken() != 0 && (result.Safe == nil || result.GetSafe())
 }

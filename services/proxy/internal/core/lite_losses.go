@@ -59,7 +59,7 @@ func (w *lossWatch) run(ctx context.Context) {
 		}
 		if Outage(err) {
 			backoff.Sleep(ctx, rejoinEvery)
-		} else if err != nil { // The coordinator is of release 5, or the group is no longer bound.
+		} else if err != nil { // The coordinator is of 0.5.0, or the group is no longer bound.
 			backoff.Sleep(ctx, watchSurvey)
 		}
 	}

@@ -31,7 +31,7 @@ func (s *Server) EndTransaction(
 				FromCheck: req.GetSource() == v2.TransactionSource_SOURCE_SERVER_CHECK,
 			})
 		}
-		if errors.Is(err, client.ErrTransactionShared) { // a master of release 4 will ask the producer again
+		if errors.Is(err, client.ErrTransactionShared) { // a master of 0.4.0 will ask the producer again
 			return nil
 		}
 		if errdefs.ClassOf(err) == errdefs.InvalidArgument {

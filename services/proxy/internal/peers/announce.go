@@ -138,7 +138,7 @@ func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 }
 
 // Run reports to each config sync node until ctx ends, and then reports that the proxy stops. Failures are not logged:
-// the polls report a node that is away, and one of release 2 lacks the call.
+// the polls report a node that is away, and one of 0.2.0 lacks the call.
 func (a *Announcer) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	a.cachedClassicPorts.Store(a.DescribeClassicPorts())

@@ -104,7 +104,7 @@ func (r *registry) repeatOrSend(ctx context.Context, report *clusterv1.Proxy) (*
 	node := clusterv1.NewProxyRegistryServiceClient(conn)
 	if report == r.announced && r.announcedDigest != 0 {
 		answer, err := node.Announce(ctx, &clusterv1.AnnounceRequest{RepeatedDigest: r.announcedDigest})
-		// A node that has restarted lacks the report. If it now runs release 7, it refuses the request.
+		// A node that has restarted lacks the report. If it now runs 0.7.0, it refuses the request.
 		needsReport := err == nil && answer.GetDigest() == 0 || errdefs.ClassOf(err) == errdefs.InvalidArgument
 		if !needsReport || !r.lacksReport(ctx) {
 			return answer, err
@@ -137,7 +137,7 @@ func (r *registry) fetch(ctx context.Context, timeout time.Duration) ([]datedRep
 	return reports, nil
 }
 
-// isOfOlderRelease reports whether the node runs release 7 or an earlier one, whose answer to a report is empty.
+// isOfOlderRelease reports whether the node runs 0.7.0 or an earlier one, whose answer to a report is empty.
 func (s registryState) isOfOlderRelease() bool {
 	return s.lastAnswer != nil && s.lastAnswer.GetNode() == nil
 }

@@ -56,7 +56,7 @@ func respondingFirst(nodes []*registry) []*registry {
 // audience is equal for the nodes that hear from the same proxies.
 type audience struct {
 	reportersDigest uint64
-	olderGroup      *route.Broker // A node of release 7 has no digest, and stands for its broker group.
+	olderGroup      *route.Broker // A node of 0.7.0 has no digest, and stands for its broker group.
 }
 
 // fetchAllReports returns the proxies' newest reports from one node of each audience, or false if no node answers. It

@@ -56,7 +56,7 @@ func TestContentsAreKeptWhileNodesListThem(t *testing.T) {
 }
 
 func TestANewBrokerGroupHidesNoProxy(t *testing.T) {
-	for _, described := range []*clusterv1.Node{{}, nil} { // Release 7 gives no node and no digest.
+	for _, described := range []*clusterv1.Node{{}, nil} { // A node of 0.7.0 gives no node and no digest.
 		var nodes []*registry
 		for _, proxies := range []string{"p", "pqr"} {
 			group, answer := &route.Broker{Name: proxies}, &clusterv1.AnnounceResponse{Node: described}

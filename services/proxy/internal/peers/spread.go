@@ -10,7 +10,7 @@ import (
 // each broker group in turn takes its best proxy among those that do not have their part of the client's groups yet.
 // Most groups thus stay where they are when another proxy comes or goes.
 
-// allSpreadBrokerGroups is false while a proxy of release 7 gives routes. A client that asks several proxies would
+// allSpreadBrokerGroups is false while a proxy of 0.7.0 gives routes. A client that asks several proxies would
 // otherwise move back and forth, and its sends could overtake each other.
 func allSpreadBrokerGroups(others []*clusterv1.Proxy) bool {
 	return !slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {

@@ -101,7 +101,7 @@ func TestRoutesAgreeWithAProxyOfRelease7(t *testing.T) {
 			}
 			want := slices.MaxFunc([]int{0, 1, 2}, func(a, b int) int { return slices.Compare(draw(a), draw(b)) })
 			if got != want {
-				t.Fatalf("client %d gets proxy %d for broker group %d, and proxy %d from release 7", client, got, g, want)
+				t.Fatalf("client %d gets proxy %d for broker group %d, and proxy %d from 0.7.0", client, got, g, want)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func twoBrokers(t *testing.T, a, b []string) *Cluster {
 	return c
 }
 
-// The fake config sync nodes do not have the call, like those of release 2: each group then starts by its own rule.
+// The fake config sync nodes do not have the call, like those of 0.2.0: each group then starts by its own rule.
 func TestAlignStartBesideRelease2(t *testing.T) {
 	c := twoBrokers(t, configtest.Start(t, 1).Addrs(), configtest.Start(t, 1).Addrs())
 	b := c.brokers[0]

@@ -199,7 +199,7 @@ func (b *Broker) saveDisplacedFlag(ctx context.Context, t Topic, displaced bool)
 			agreed = false
 			continue
 		}
-		// A node of release 5 refuses the request, and is asked again only after the next inventory.
+		// A node of 0.5.0 refuses the request, and is asked again only after the next inventory.
 		failure := s.configSync.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced)
 		if errdefs.ClassOf(failure) != errdefs.InvalidArgument {
 			agreed, err = false, errors.Join(err, failure)

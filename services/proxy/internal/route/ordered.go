@@ -135,7 +135,7 @@ func (c *Cluster) keepQueueCountsCopied(ctx context.Context) {
 		began := time.Now()
 		if !slices.EqualFunc(saved, versions, func(a, b *config.Version) bool { return proto.Equal(a, b) }) {
 			err := c.copyAllQueueCounts(ctx, versions)
-			if err == nil { // A node of release 3 cannot keep the copies, and is asked until it is upgraded.
+			if err == nil { // A node of 0.3.0 cannot keep the copies, and is asked until it is upgraded.
 				saved = versions
 				failure.Worked()
 			} else if ctx.Err() == nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -180,8 +181,8 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 	var resp *configsyncv1.ChangeRightsResponse
 	var err error
 	ctx, span := r.StartAdminChangeSpan(ctx)
-	defer func() { classic.EndSpan(span, answer{}, err) }()
-	for _, b := range h.server.ReachableBrokers() { // Any of them forwards it to the one that owns the accounts.
+	defer func() { requests.EndSpan(span, answer{}, err) }()
+	for _, b := range h.env.Brokers.Reachable() { // Any of them forwards it to the one that owns the accounts.
 		resp, err = b.ConfigClient().Rights().Change(ctx, req)
 		if !core.Outage(err) && !errors.Is(err, config.ErrRightsOff) || ctx.Err() != nil {
 			break
@@ -189,9 +190,9 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 	}
 	switch errdefs.ClassOf(err) { // RocketMQ's code and words, which scripts look for
 	case errdefs.AlreadyExists:
-		err = classic.Refuse(classic.NoPermission, "The user is existed: %v", err)
+		err = wire.Refuse(wire.NoPermission, "The user is existed: %v", err)
 	case errdefs.NotFound:
-		err = classic.Refuse(classic.NoPermission, "The user is not exist: %v", err)
+		err = wire.Refuse(wire.NoPermission, "The user is not exist: %v", err)
 	default:
 	}
 	if v := resp.GetVersion(); err == nil {
@@ -204,7 +205,7 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 func (h *Handlers) accounts() ([]rights.Account, error) {
 	switch d := h.core.Gate.Document(); {
 	case !h.core.Gate.On():
-		return nil, classic.Refuse(classic.NotSupported, "%v", authz.ErrOff)
+		return nil, wire.Refuse(wire.NotSupported, "%v", authz.ErrOff)
 	case d == nil:
 		return nil, rights.ErrNotLoaded
 	default:
@@ -228,7 +229,7 @@ func listAnswer[T any](found []T, err error) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return classic.JSONAnswer(found)
+	return wire.JSONAnswer(found)
 }
 
 // firstItemAnswer answers with the first item, or without a body if there is none.
@@ -236,7 +237,7 @@ func firstItemAnswer[T any](found []T, err error) (answer, error) {
 	if err != nil || len(found) == 0 {
 		return answer{}, err
 	}
-	return classic.JSONAnswer(found[0])
+	return wire.JSONAnswer(found[0])
 }
 
 func userDataOf(a *rights.Account) userData {

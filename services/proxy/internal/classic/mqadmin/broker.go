@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 )
 
 // This file has what tools ask about a broker. The answers describe the master storage of the broker group.
@@ -66,7 +66,7 @@ func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) 
 		r.LogFailure("RuntimeInfo", err)
 	}
 	table["brokerActive"] = fmt.Sprint(active)
-	return classic.JSONAnswer(object{"table": table})
+	return wire.JSONAnswer(object{"table": table})
 }
 
 func addCommitLogStats(ctx context.Context, b *broker, table map[string]string) error {
@@ -147,7 +147,7 @@ func (h *Handlers) haStatus(ctx context.Context, r *request) (answer, error) {
 			})
 		}
 	}
-	return classic.JSONAnswer(object{
+	return wire.JSONAnswer(object{
 		"master": true, "masterCommitLogMaxOffset": st.GetWatermarks().GetWrittenOffset(),
 		"inSyncSlaveNums": st.GetInSyncSlaves(), "haConnectionInfo": slaves,
 	})
@@ -158,11 +158,11 @@ func (h *Handlers) systemTopics(context.Context, *request) (answer, error) {
 	names := []string{
 		rocketmq.TopicAutoCreate, rocketmq.TopicSchedule, rocketmq.TopicTransactionHalf, rocketmq.TopicTransactionOp,
 		rocketmq.TopicTransactionCheckMax, rocketmq.TopicSelfTest, rocketmq.TopicOffsetMoved, rocketmq.TopicTimer,
-		classic.TraceTopic, "BenchmarkTest", h.options.ClusterName, h.options.ClusterName + classic.ReplyTopicSuffix,
+		wire.TraceTopic, "BenchmarkTest", h.env.ClusterName, h.env.ClusterName + wire.ReplyTopicSuffix,
 	}
 	for _, b := range h.brokers {
 		names = append(names, b.Name)
 	}
 	slices.Sort(names)
-	return classic.JSONAnswer(object{"topicList": slices.Compact(names)})
+	return wire.JSONAnswer(object{"topicList": slices.Compact(names)})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -82,7 +82,7 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 	if _, ok := known[name]; !ok {
 		return errdefs.Invalid("attributes", "%.64q is no attribute that Tandem knows", name)
 	}
-	return known.Check(name, value) // Config sync of release 3 does not check the value.
+	return known.Check(name, value) // Config sync of 0.3.0 does not check the value.
 }
 
 // changeTopicAttributes accepts the queue type BatchCQ for a topic that names no type, because an ordinary queue takes
@@ -140,7 +140,7 @@ func (h *Handlers) confirmRouteDeleted(ctx context.Context, r *request) (answer,
 	return answer{}, cmp.Or(route.DoAll(h.brokers, func(b *broker) error {
 		_, err := b.ConfigClient().Topics().Get(ctx, name)
 		if err == nil {
-			return classic.Refuse(classic.SystemError,
+			return wire.Refuse(wire.SystemError,
 				"the topic %s keeps its route while %s has it; delete it there", name, b.Name)
 		}
 		return ignoreNotFound(err)
@@ -231,7 +231,7 @@ func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) 
 		}
 		err := b.ConfigClient().Offsets().Remove(ctx, name)
 		if errdefs.ClassOf(err) == errdefs.Unimplemented {
-			return classic.Refuse(classic.NotSupported,
+			return wire.Refuse(wire.NotSupported,
 				"config sync of %s cannot remove offsets; upgrade it, or keep them", b.Name)
 		}
 		return err
@@ -261,7 +261,7 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 		r.Broker() // This records the error that the request must name its broker group.
 		return answer{}, r.Err
 	}
-	var table classic.OffsetTable
+	var table wire.OffsetTable
 	for b, data := range byBroker {
 		offsets, err := resetAtBroker(ctx, b, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
 		if data.Config.GetReadQueues()+data.Config.GetWriteQueues() == 0 { // There may be nothing to reset here.
@@ -332,5 +332,5 @@ func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer
 	if err != nil {
 		return answer{}, err
 	}
-	return classic.JSONAnswer(state)
+	return wire.JSONAnswer(state)
 }

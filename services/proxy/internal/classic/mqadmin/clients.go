@@ -12,7 +12,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 )
 
 // This file has the requests about consumers and producers, and the requests that are forwarded to a consumer.
@@ -41,7 +41,7 @@ func subscriptionJSON(topic, expression string, sql bool) object {
 // describeGroup returns the members of a group at the first coordinator that has any. Each has all classic members, and
 // the gRPC members that read a topic of its broker group.
 func (h *Handlers) describeGroup(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
-	for _, b := range h.server.ReachableBrokers() {
+	for _, b := range h.env.Brokers.Reachable() {
 		if d, err = b.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
 			break
 		}
@@ -61,11 +61,11 @@ func (h *Handlers) consumerConnections(ctx context.Context, r *request) (answer,
 	case err != nil:
 		return answer{}, err
 	case len(described.GetPullers()) > 0:
-		return classic.JSONAnswer(classicConsumersJSON(described.GetPullers(), sees))
+		return wire.JSONAnswer(classicConsumersJSON(described.GetPullers(), sees))
 	case len(described.GetMembers()) > 0:
-		return classic.JSONAnswer(grpcConsumersJSON(described.GetMembers(), sees))
+		return wire.JSONAnswer(grpcConsumersJSON(described.GetMembers(), sees))
 	}
-	return answer{Code: classic.ConsumerNotOnline, Remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
+	return answer{Code: wire.ConsumerNotOnline, Remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
 }
 
 func classicConsumersJSON(consumers []*configsyncv1.Puller, sees func(topic string) bool) object {
@@ -108,17 +108,17 @@ func (h *Handlers) forwardToConsumer(
 	ctx context.Context, r *request, fields map[string]string, body []byte,
 ) (answer, error) {
 	id, group := r.RequiredField("clientId"), r.GroupField("consumerGroup")
-	r.RecordErr(classic.CheckClientID(id))
+	r.RecordErr(wire.CheckClientID(id))
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
 	fields["clientId"], fields["consumerGroup"] = id, group
 	question := &frame.Command{Code: r.Code, Fields: fields}
-	if !h.server.HasClient(id, question) && h.isGRPCMember(ctx, group, id) { // else the tool would wait for nothing
-		return answer{}, classic.Refuse(classic.SystemError,
+	if !h.clients.HasClient(id, question) && h.isGRPCMember(ctx, group, id) { // else the tool would wait for nothing
+		return answer{}, wire.Refuse(wire.SystemError,
 			"%.255q is a gRPC client; only classic clients answer this request", id)
 	}
-	return h.server.AskClient(ctx, id, question, body)
+	return h.clients.AskClient(ctx, id, question, body)
 }
 
 func (h *Handlers) isGRPCMember(ctx context.Context, group, id string) bool {
@@ -151,7 +151,7 @@ func (h *Handlers) consumerRunningInfo(ctx context.Context, r *request) (answer,
 		return answer{}, err
 	}
 	// A stack dump stops the application's threads for a moment, so it counts as a change.
-	stacks := r.Fields["jstackEnable"] == "true" && h.server.AllowsAdminChanges() &&
+	stacks := r.Fields["jstackEnable"] == "true" && h.options.AllowsAdminChanges() &&
 		r.Caller.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))
 	return h.forwardToConsumer(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
 }
@@ -167,19 +167,19 @@ func (h *Handlers) consumeDirectly(ctx context.Context, r *request) (answer, err
 
 func (h *Handlers) producerConnections(ctx context.Context, r *request) (answer, error) {
 	group := r.Fields["producerGroup"]
-	if !classic.IsProducerGroup(group) {
-		return answer{}, classic.Refuse(classic.SystemError, "%.255q is not the name of a producer group", group)
+	if !wire.IsProducerGroup(group) {
+		return answer{}, wire.Refuse(wire.SystemError, "%.255q is not the name of a producer group", group)
 	}
-	found, err := h.server.Producers(ctx, r, group)
+	found, err := h.clients.Producers(ctx, r, group)
 	if err != nil || len(found) == 0 {
 		return answer{}, cmp.Or(err,
-			classic.Refuse(classic.SystemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group))
+			wire.Refuse(wire.SystemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group))
 	}
-	return classic.JSONAnswer(object{"connectionSet": found})
+	return wire.JSONAnswer(object{"connectionSet": found})
 }
 
 func (h *Handlers) allProducers(ctx context.Context, r *request) (answer, error) {
-	found, err := h.server.Producers(ctx, r, "")
+	found, err := h.clients.Producers(ctx, r, "")
 	if err != nil {
 		return answer{}, err
 	}
@@ -188,5 +188,5 @@ func (h *Handlers) allProducers(ctx context.Context, r *request) (answer, error)
 		groups[p.Group] = append(groups[p.Group],
 			object{"clientId": p.ClientID, "remoteIP": p.Address, "language": p.Language, "version": p.Version})
 	}
-	return classic.JSONAnswer(object{"data": groups})
+	return wire.JSONAnswer(object{"data": groups})
 }

@@ -17,7 +17,8 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -152,7 +153,7 @@ const describeTimeout = time.Second
 // offsets, so the group's offset is shown as the end less its lag: that is also right for gRPC consumers, and after
 // retention. Waiting retries are shown as if they were in their queue.
 type queueProgress struct {
-	queue classic.MessageQueue
+	queue wire.MessageQueue
 
 	BrokerOffset          int64 `json:"brokerOffset"`
 	ConsumerOffset        int64 `json:"consumerOffset"`
@@ -162,7 +163,7 @@ type queueProgress struct {
 
 // consumeStatsBody returns RocketMQ's ConsumeStats.
 func consumeStatsBody(rows []queueProgress, tps float64) []byte {
-	var table classic.OffsetTable
+	var table wire.OffsetTable
 	for _, row := range rows {
 		table.Add(row.queue, row)
 	}
@@ -170,10 +171,10 @@ func consumeStatsBody(rows []queueProgress, tps float64) []byte {
 }
 
 // pulledOffsetsFunc returns how far a group has pulled. The other proxies are asked only if needed, and only once.
-type pulledOffsetsFunc func() map[classic.MessageQueue]int64
+type pulledOffsetsFunc func() map[wire.MessageQueue]int64
 
 func (h *Handlers) lazyPulledOffsets(ctx context.Context, group string) pulledOffsetsFunc {
-	return sync.OnceValue(func() map[classic.MessageQueue]int64 { return h.server.PulledOffsets(ctx, group) })
+	return sync.OnceValue(func() map[wire.MessageQueue]int64 { return h.options.PulledOffsets(ctx, group) })
 }
 
 // groupProgress returns how far a group has got in all read queues of some topics.
@@ -247,9 +248,10 @@ func fillLastStoreTimes(ctx context.Context, b *broker, rows []queueProgress) er
 			req.Positions = append(req.Positions,
 				&storagev1.QueuePosition{Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.ConsumerOffset - 1})
 		}
-		resp, err := classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
+		ask := func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
 			return m.GetHeads(ctx, req)
-		})
+		}
+		resp, err := brokers.AskMaster(ctx, b, ask)
 		if err != nil {
 			return ignoreUnsupported(err)
 		}

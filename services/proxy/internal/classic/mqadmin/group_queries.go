@@ -9,26 +9,27 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // This file has the questions about a consumer group that only RocketMQ's admin library asks.
 
-func (h *Handlers) groupQueryTypes() []classic.RequestType {
-	return []classic.RequestType{
+func (h *Handlers) groupQueryTypes() []requests.Type {
+	return []requests.Type{
 		{
 			Code: 343, Name: "QUERY_TOPICS_BY_CONSUMER", Handler: h.topicsOfGroup,
-			Right: classic.OnGroup(authz.See, "group").WithNote(answerIsFiltered),
+			Right: requests.OnGroup(authz.See, "group").WithNote(answerIsFiltered),
 			About: "list the topics in which a group has offsets",
 		},
 		{
 			Code: 345, Name: "QUERY_SUBSCRIPTION_BY_CONSUMER", Handler: h.subscriptionOfGroup,
-			Right: classic.OnGroupAndTopic(authz.See, "group"), About: "get the filter of a running group",
+			Right: requests.OnGroupAndTopic(authz.See, "group"), About: "get the filter of a running group",
 		},
 		{
 			Code: 303, Name: "QUERY_CONSUME_TIME_SPAN", Handler: h.consumeTimeSpans,
-			Right: classic.OnGroupAndTopic(authz.See, "group"),
+			Right: requests.OnGroupAndTopic(authz.See, "group"),
 			About: "get the times of a topic's first, last and last consumed messages",
 		},
 	}
@@ -49,7 +50,7 @@ func (h *Handlers) topicsOfGroup(ctx context.Context, r *request) (answer, error
 	if err := cmp.Or(errs...); err != nil {
 		return answer{}, err
 	}
-	return classic.JSONAnswer(object{"topicList": slices.Compact(names)})
+	return wire.JSONAnswer(object{"topicList": slices.Compact(names)})
 }
 
 // subscriptionOfGroup leaves the subscription out if no running member has one for the topic.
@@ -77,15 +78,15 @@ func (h *Handlers) subscriptionOfGroup(ctx context.Context, r *request) (answer,
 			}
 		}
 	}
-	return classic.JSONAnswer(body)
+	return wire.JSONAnswer(body)
 }
 
 // queueTimeSpan is RocketMQ's QueueTimeSpan. Its times are in ms, and -1 if there is no such message.
 type queueTimeSpan struct {
-	Queue        classic.MessageQueue `json:"messageQueue"`
-	First        int64                `json:"minTimeStamp"`
-	Last         int64                `json:"maxTimeStamp"`
-	LastConsumed int64                `json:"consumeTimeStamp"`
+	Queue        wire.MessageQueue `json:"messageQueue"`
+	First        int64             `json:"minTimeStamp"`
+	Last         int64             `json:"maxTimeStamp"`
+	LastConsumed int64             `json:"consumeTimeStamp"`
 	// Delay is the age of the next message to consume, or 0.
 	Delay int64 `json:"delayTime"`
 }
@@ -104,7 +105,7 @@ func (h *Handlers) consumeTimeSpans(ctx context.Context, r *request) (answer, er
 		}
 		spans = append(spans, more...)
 	}
-	return classic.JSONAnswer(object{"consumeTimeSpanSet": spans})
+	return wire.JSONAnswer(object{"consumeTimeSpanSet": spans})
 }
 
 // fetchTimeSpans takes a group's offset to be the queue's end less its lag, as consumeStats does.

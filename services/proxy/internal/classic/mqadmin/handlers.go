@@ -4,39 +4,43 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
-// ClassicServer is what the handlers need of classic.Server, which describes these methods.
-type ClassicServer interface {
-	Brokers() []*classic.Broker
-	ReachableBrokers() []*classic.Broker
-	AllowsAdminChanges() bool
-	HasClient(id string, header *frame.Command) bool
-	AskClient(ctx context.Context, id string, header *frame.Command, body []byte) (classic.Answer, error)
-	Producers(ctx context.Context, r *classic.Request, group string) ([]classic.ProducerInfo, error)
-	PulledOffsets(ctx context.Context, group string) map[classic.MessageQueue]int64
+// Options are the settings that tools show, and what the handlers need of the other subjects.
+type Options struct {
+	AutoCreateTopics  bool
+	DefaultQueueCount int32
+	// AllowsAdminChanges reports whether tools may change something.
+	AllowsAdminChanges func() bool
+	// PulledOffsets returns how far the classic consumers of a group, at all proxies, have pulled each queue.
+	PulledOffsets func(ctx context.Context, group string) map[wire.MessageQueue]int64
+	// BrokerData returns a broker group's route entry for the client of a request.
+	BrokerData func(context.Context, *requests.Request, *brokers.Broker) map[string]any
 }
 
 // Handlers answers the requests of tools. Its methods may be called concurrently.
 type Handlers struct {
-	options classic.Options
+	options Options
+	env     *requests.Env
 	core    *core.Core
-	server  ClassicServer
+	clients *clients.Service
 	brokers []*broker
 }
 
-// New makes the handlers for a server that has these options.
-func New(o classic.Options, c *core.Core, server ClassicServer) *Handlers {
-	return &Handlers{options: o, core: c, server: server, brokers: server.Brokers()}
+// New makes the handlers.
+func New(o Options, env *requests.Env, c *clients.Service) *Handlers {
+	return &Handlers{options: o, env: env, core: env.Core, clients: c, brokers: env.Brokers.All()}
 }
 
 type (
-	request = classic.Request
-	answer  = classic.Answer
-	broker  = classic.Broker
+	request = requests.Request
+	answer  = wire.Answer
+	broker  = brokers.Broker
 	object  = map[string]any // a JSON object in an answer
 )
 

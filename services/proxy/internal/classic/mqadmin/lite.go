@@ -12,24 +12,26 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 )
 
 // This file answers mqadmin's commands about lite topics. A figure that Tandem does not measure is -1.
 
-func (h *Handlers) liteRequestTypes() []classic.RequestType {
+func (h *Handlers) liteRequestTypes() []requests.Type {
 	const parentField = "parentTopic"
-	onGroupAndParent := classic.Right{Doc: "any right on the group and on the topic", Check: func(r *request) error {
+	onGroupAndParent := requests.Right{Doc: "any right on the group and on the topic", Check: func(r *request) error {
 		return r.AuthorizeGroupAndTopic(authz.See, r.Fields["group"], r.Fields[parentField])
 	}}
-	return []classic.RequestType{
+	return []requests.Type{
 		{
 			Code: 200074, Name: "GET_BROKER_LITE_INFO", Handler: h.brokerLiteInfo,
 			Right: getCluster.WithNote(answerIsFiltered), About: "`getBrokerLiteInfo`",
 		},
 		{
 			Code: 200075, Name: "GET_PARENT_TOPIC_INFO", Handler: h.parentTopicInfo,
-			Right: classic.OnTopic(authz.See).WithNote(answerIsFiltered), About: "`getParentTopicInfo`",
+			Right: requests.OnTopic(authz.See).WithNote(answerIsFiltered), About: "`getParentTopicInfo`",
 		},
 		{
 			Code: 200076, Name: "GET_LITE_TOPIC_INFO", Handler: h.liteTopicInfo,
@@ -41,7 +43,7 @@ func (h *Handlers) liteRequestTypes() []classic.RequestType {
 		},
 		{
 			Code: 200078, Name: "GET_LITE_GROUP_INFO", Handler: h.liteGroupInfo,
-			Right: classic.OnGroup(authz.See, "group").WithNote("any right on its parent topic"),
+			Right: requests.OnGroup(authz.See, "group").WithNote("any right on its parent topic"),
 			About: "`getLiteGroupInfo`",
 		},
 	}
@@ -51,9 +53,9 @@ func fetchParentTopic(ctx context.Context, b *broker, name string) (*config.Topi
 	t, err := b.ConfigClient().Topics().Get(ctx, name)
 	switch kind := rocketmq.TopicType(t.GetAttributes()); {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
-		return nil, classic.Refuse(classic.TopicNotExist, "the topic %s does not exist on %s", name, b.Name)
+		return nil, wire.Refuse(wire.TopicNotExist, "the topic %s does not exist on %s", name, b.Name)
 	case err == nil && kind != rocketmq.TypeLite:
-		return nil, classic.Refuse(classic.InvalidParameter,
+		return nil, wire.Refuse(wire.InvalidParameter,
 			"the topic %s has the type %s, so it has no lite topics", name, kind)
 	}
 	return t, err
@@ -65,9 +67,9 @@ func parentTopicOfGroup(ctx context.Context, b *broker, group string) (string, e
 	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
 	switch {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
-		return "", classic.Refuse(classic.GroupNotExist, "the group %s does not exist on %s", group, b.Name)
+		return "", wire.Refuse(wire.GroupNotExist, "the group %s does not exist on %s", group, b.Name)
 	case err == nil && parent == "":
-		return "", classic.Refuse(classic.InvalidParameter, "the group %s is no lite group, as it lacks the attribute %s",
+		return "", wire.Refuse(wire.InvalidParameter, "the group %s is no lite group, as it lacks the attribute %s",
 			group, rocketmq.AttributeLiteParent)
 	}
 	return parent, err
@@ -88,7 +90,7 @@ func liteGroupsByParent(ctx context.Context, r *request, b *broker) (map[string]
 func fetchQueuePage(
 	ctx context.Context, b *broker, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
-	return classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
+	return brokers.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
 		return m.ListQueues(ctx, req)
 	})
 }
@@ -128,7 +130,7 @@ func (h *Handlers) brokerLiteInfo(ctx context.Context, r *request) (answer, erro
 	if err != nil {
 		return answer{}, err
 	}
-	return classic.JSONAnswer(object{
+	return wire.JSONAnswer(object{
 		"storeType": "default", "maxLmqNum": limit, "currentLmqNum": count, "topicMeta": expiries, "groupMeta": groups,
 		"liteSubscriptionCount": -1, "orderInfoCount": -1, "cqTableSize": -1, "offsetTableSize": -1, "eventMapSize": -1,
 	})
@@ -151,7 +153,7 @@ func (h *Handlers) parentTopicInfo(ctx context.Context, r *request) (answer, err
 	if err != nil {
 		return answer{}, err
 	}
-	return classic.JSONAnswer(object{
+	return wire.JSONAnswer(object{
 		"topic": parent, "ttl": liteExpiryMinutes(t), "groups": append([]string{}, groups[parent]...), "lmqNum": -1,
 		"liteTopicCount": resp.GetLiteCount(),
 	})
@@ -188,7 +190,7 @@ func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error
 			subscribers = append(subscribers, object{"clientId": m.GetClientId(), "group": group})
 		}
 	}
-	return classic.JSONAnswer(object{
+	return wire.JSONAnswer(object{
 		"parentTopic": parent, "liteTopic": name, "subscriber": subscribers, "shardingToBroker": q != nil,
 		"topicOffset": object{
 			"minOffset": q.GetMinQueueOffset(), "maxOffset": q.GetMaxQueueOffset(),
@@ -209,7 +211,7 @@ func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, erro
 		return answer{}, err
 	}
 	if bound != parent {
-		return answer{}, classic.Refuse(classic.InvalidParameter, "the group %s is not bound to the topic %s", group, parent)
+		return answer{}, wire.Refuse(wire.InvalidParameter, "the group %s is not bound to the topic %s", group, parent)
 	}
 	d, err := b.Coordinator.DescribeMember(ctx, group, id)
 	if err != nil {
@@ -226,7 +228,7 @@ func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, erro
 		info["liteTopicSet"] = m.GetLiteTopics()[:min(int64(len(m.GetLiteTopics())), most)]
 		info["lastAccessTime"] = time.Now().Add(-m.GetSilence().AsDuration()).UnixMilli()
 	}
-	return classic.JSONAnswer(info)
+	return wire.JSONAnswer(info)
 }
 
 func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error) {
@@ -266,7 +268,7 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 			"brokerOffset": row.GetMaxOffset(), "consumerOffset": row.GetMaxOffset() - row.GetLag(),
 		}
 	}
-	return classic.JSONAnswer(info)
+	return wire.JSONAnswer(info)
 }
 
 func oldestUnconsumedTime(t *configsyncv1.LiteTopicLag) int64 {

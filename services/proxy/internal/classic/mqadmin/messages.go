@@ -18,7 +18,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -82,8 +84,8 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 			return answer{}, err
 		}
 		for _, m := range found {
-			described := core.Described(classic.RealTopic(m), m.GetMessage())
-			if err := r.AuthorizeMessage(classic.SubOrGet, described, m.GetOffset()); err != nil {
+			described := core.Described(wire.RealTopic(m), m.GetMessage())
+			if err := r.AuthorizeMessage(requests.SubOrGet, described, m.GetOffset()); err != nil {
 				return answer{}, err
 			}
 		}
@@ -93,14 +95,14 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 	r.Caller.Received(len(body))
 	a := answer{Body: body, Fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
 	if len(body) == 0 {
-		a.Code, a.Remark = classic.QueryNotFound, "no message has this key in that time"
+		a.Code, a.Remark = wire.QueryNotFound, "no message has this key in that time"
 	}
 	return a, nil
 }
 
 // find returns the matching messages of one broker group, the newest first.
 func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
-	_, data, err := b.QueueData(ctx, q.topic, classic.AnyQueuesFit)
+	_, data, err := b.QueueData(ctx, q.topic, brokers.AnyQueuesFit)
 	if errors.Is(err, route.ErrNoTopic) || q.endTime < q.beginTime || q.bytesLeft <= 0 {
 		return nil, nil
 	}
@@ -113,7 +115,7 @@ func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*clie
 		err = best.searchTag(ctx, b, id)
 	}
 	if err != nil && ctx.Err() != nil {
-		err = classic.Refuse(classic.SystemError,
+		err = wire.Refuse(wire.SystemError,
 			"tags have no index, and there are too many messages to look at; ask for a shorter time")
 	}
 	return best.messages, err
@@ -153,9 +155,10 @@ func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 		MaxMessages: int32(n.maxPerBroker), MaxBytes: int32(min(n.bytesLeft, pageBytes)),
 	}
 	for {
-		resp, err := classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		ask := func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
-		})
+		}
+		resp, err := brokers.AskMaster(ctx, b, ask)
 		if err == nil {
 			err = n.add(resp.GetMessages())
 		}
@@ -188,7 +191,7 @@ func (n *newestMessages) searchTag(ctx context.Context, b *broker, id int32) err
 func (n *newestMessages) scanRangeForTag(
 	ctx context.Context, b *broker, q queue, start, end int64,
 ) (enough bool, _ error) {
-	oldest, tags := int64(math.MaxInt64), classic.StorageTagFilter(n.key)
+	oldest, tags := int64(math.MaxInt64), wire.StorageTagFilter(n.key)
 	for start < end {
 		resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
 			Topic: q.topic, QueueId: q.id, QueueOffset: start, TagFilter: tags,
@@ -226,7 +229,7 @@ func (h *Handlers) recordAtOffset(ctx context.Context, r *request, offset int64)
 	}
 	var denial error // counts only if no other broker group has the message.
 	found, errs := route.AskAll(brokers, func(b *broker) (*client.StoredMessage, error) {
-		return r.AuthorizedMessageAt(ctx, b, offset, classic.SubOrGet)
+		return r.AuthorizedMessageAt(ctx, b, offset, requests.SubOrGet)
 	})
 	for i, b := range brokers {
 		m, err := found[i], errs[i]
@@ -236,7 +239,7 @@ func (h *Handlers) recordAtOffset(ctx context.Context, r *request, offset int64)
 			denial = err
 		case err != nil:
 			return nil, nil, err
-		case len(brokers) > 1 && topic != "" && topic != classic.RealTopic(m):
+		case len(brokers) > 1 && topic != "" && topic != wire.RealTopic(m):
 		case at != nil:
 			r.Broker() // This records the error that the request must name its broker group.
 			return nil, nil, r.Err
@@ -276,7 +279,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	if err != nil {
 		return answer{}, err
 	}
-	m, topic := stored.GetMessage(), classic.RealTopic(stored)
+	m, topic := stored.GetMessage(), wire.RealTopic(stored)
 	if m.GetTopic() != rocketmq.TopicTransactionCheckMax {
 		return answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
 			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
@@ -286,18 +289,18 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
-	_, data, err := b.QueueData(ctx, topic, classic.AnyQueuesFit)
+	_, data, err := b.QueueData(ctx, topic, brokers.AnyQueuesFit)
 	if err != nil {
 		return answer{}, err
 	}
 	half := sendgroup.MessageFromProto(&client.Message{
-		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & classic.BodyFlags,
+		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & wire.BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})
 	batch := route.Batch{Messages: []node.Message{half}}
 	results, err := b.StoreBatch(ctx, int32(queueID)%max(data.WriteQueues, 1), batch, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
-		err = classic.PutError(results[0])
+		err = wire.PutError(results[0])
 	}
 	return answer{}, err
 }

@@ -9,15 +9,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // This file has the requests by which tools change the producers' routes. RocketMQ's name servers carry them out.
 
-func (h *Handlers) routeRequestTypes() []classic.RequestType {
+func (h *Handlers) routeRequestTypes() []requests.Type {
 	const ifChanged = "Update if it changes the topic"
-	return []classic.RequestType{
+	return []requests.Type{
 		{
 			Code: 205, Name: "WIPE_WRITE_PERM_OF_BROKER", Handler: h.wipeWritePerm, IsAdminChange: true,
 			Right: updateCluster, About: "`wipeWritePerm`: take a broker group out of the producers' routes",
@@ -63,7 +64,7 @@ func (h *Handlers) addWritePerm(ctx context.Context, r *request) (answer, error)
 		return answer{}, r.Err
 	}
 	if h.core.IsBrokerRetiring(ctx, b) {
-		return answer{}, classic.Refuse(classic.SystemError,
+		return answer{}, wire.Refuse(wire.SystemError,
 			"%s is being retired; first use `tandemctl retire %[1]s --undo`", b.Name)
 	}
 	n, err := b.CountWritableTopics(ctx)
@@ -78,7 +79,7 @@ func (h *Handlers) brokerNamedInRequest(r *request) *route.Broker {
 	name := r.RequiredField("brokerName")
 	b := h.core.Broker(name)
 	if b == nil {
-		r.RecordErr(classic.Refuse(classic.SystemError,
+		r.RecordErr(wire.Refuse(wire.SystemError,
 			"this proxy has no broker group %.64q; `clusterList` shows them", name))
 		return nil
 	}
@@ -93,7 +94,7 @@ const orderNamespace = "ORDER_TOPIC_CONFIG"
 // topicOfOrderConfig returns the topic of a request about orderNamespace, as all broker groups have it.
 func (h *Handlers) topicOfOrderConfig(ctx context.Context, r *request) (route.Topic, error) {
 	if namespace := r.RequiredField("namespace"); namespace != orderNamespace {
-		r.RecordErr(classic.Refuse(classic.NotSupported,
+		r.RecordErr(wire.Refuse(wire.NotSupported,
 			"the proxy keeps no entries of the namespace %.64q; keep them in your "+
 				"application's configuration, and mark ordered topics with `tandemctl topic update --order`",
 			namespace))
@@ -127,7 +128,7 @@ func (h *Handlers) getOrderConfig(ctx context.Context, r *request) (answer, erro
 	case err != nil && !errors.Is(err, route.ErrNoTopic):
 		return answer{}, err
 	case !t.Ordered():
-		return answer{Code: classic.QueryNotFound, Remark: "there is no ordered topic of this name"}, nil
+		return answer{Code: wire.QueryNotFound, Remark: "there is no ordered topic of this name"}, nil
 	}
 	return answer{Fields: map[string]string{"value": strings.Join(orderConfigItems(t), ";")}}, nil
 }
@@ -139,9 +140,9 @@ func (h *Handlers) listOrderConfigs(ctx context.Context, r *request) (answer, er
 		return answer{}, r.Err
 	}
 	if namespace != orderNamespace {
-		return answer{Code: classic.QueryNotFound, Remark: "the proxy keeps no entries of this namespace"}, nil
+		return answer{Code: wire.QueryNotFound, Remark: "the proxy keeps no entries of this namespace"}, nil
 	}
-	for _, b := range h.server.ReachableBrokers() {
+	for _, b := range h.env.Brokers.Reachable() {
 		err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
 			if config.Ordered(t) && maySee(r, rights.Topic(t.GetName())) {
 				items[t.GetName()] = append(items[t.GetName()], b.Name+":"+itoa(t.GetWriteQueues()))
@@ -156,7 +157,7 @@ func (h *Handlers) listOrderConfigs(ctx context.Context, r *request) (answer, er
 	for topic, list := range items {
 		table[topic] = strings.Join(slices.Sorted(slices.Values(list)), ";")
 	}
-	return classic.JSONAnswer(object{"table": table})
+	return wire.JSONAnswer(object{"table": table})
 }
 
 func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, error) {
@@ -166,7 +167,7 @@ func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, erro
 	}
 	asked := slices.Sorted(strings.SplitSeq(strings.Trim(r.Fields["value"], "; "), ";"))
 	if have := orderConfigItems(t); !slices.Equal(asked, have) {
-		return answer{}, classic.Refuse(classic.SystemError, "the route of an ordered topic lists its write queues, %s; "+
+		return answer{}, wire.Refuse(wire.SystemError, "the route of an ordered topic lists its write queues, %s; "+
 			"change them with `updateTopic`", strings.Join(have, ";"))
 	}
 	if t.Ordered() {
@@ -185,7 +186,7 @@ func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, e
 	case !t.Ordered():
 		return answer{}, awaitOrderFlagReplicated(ctx, t)
 	case t.Type == rocketmq.TypeFIFO || t.Type == rocketmq.TypeLite:
-		return answer{}, classic.Refuse(classic.SystemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
+		return answer{}, wire.Refuse(wire.SystemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
 	}
 	return answer{}, setOrderFlag(ctx, r, t, false)
 }

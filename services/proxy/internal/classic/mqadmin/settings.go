@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 )
 
 // This file has the requests that read and change RocketMQ's settings of a broker or a name server.
@@ -21,10 +22,10 @@ func (h *Handlers) brokerConfig(ctx context.Context, r *request) (answer, error)
 		return answer{}, err
 	}
 	return settingsAnswer(object{
-		"brokerClusterName": h.options.ClusterName, "brokerName": b.Name, "brokerId": 0,
+		"brokerClusterName": h.env.ClusterName, "brokerName": b.Name, "brokerId": 0,
 		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
 		"autoCreateTopicEnable": h.options.AutoCreateTopics, "defaultTopicQueueNums": h.options.DefaultQueueCount,
-		"maxMessageSize": h.options.MaxBody, "enablePropertyFilter": true, "traceOn": true,
+		"maxMessageSize": h.env.Transport.Options().MaxBody, "enablePropertyFilter": true, "traceOn": true,
 		"brokerPermission": b.Permission(ctx),
 	}), nil
 }
@@ -33,7 +34,7 @@ func (h *Handlers) brokerConfig(ctx context.Context, r *request) (answer, error)
 // group, as scripts use it as a health check of the name server alone.
 func (h *Handlers) nameServerConfig(_ context.Context, r *request) (answer, error) {
 	return settingsAnswer(object{
-		"listenPort": r.LocalPort(), "serverChannelMaxIdleTimeSeconds": int(classic.IdleTimeout.Seconds()),
+		"listenPort": r.LocalPort(), "serverChannelMaxIdleTimeSeconds": int(transport.IdleTimeout.Seconds()),
 		"clusterTest": false, "enableControllerInNamesrv": false, "supportActingMaster": false,
 		"enableAllTopicList": true, "enableTopicList": true,
 	}), nil
@@ -68,7 +69,7 @@ func parsePermission(text string) (int32, error) {
 		}
 		key, value, _ := strings.Cut(line, "=")
 		if strings.TrimSpace(key) != "brokerPermission" {
-			return 0, classic.Refuse(classic.NotSupported,
+			return 0, wire.Refuse(wire.NotSupported,
 				"only brokerPermission can be changed at run time, not %.64q; %s", key, adviceEditConfig)
 		}
 		n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 3)

@@ -5,11 +5,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 )
 
 // RequestTypes lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
-func (h *Handlers) RequestTypes() []classic.RequestType {
+func (h *Handlers) RequestTypes() []requests.Type {
 	return slices.Concat(h.messageRequestTypes(), h.clusterRequestTypes(), h.queryRequestTypes(),
 		h.groupQueryTypes(), h.changeRequestTypes(),
 		h.routeRequestTypes(), h.accountRequestTypes(), h.liteRequestTypes(), unsupportedRequestTypes())
@@ -22,9 +22,9 @@ const createOrUpdate = rights.Create | rights.Update
 
 var (
 	// superRight is enforced in the mode audit too.
-	superRight = classic.Right{Doc: "Super", Check: func(r *request) error { return r.Caller.Strict().CheckSuper() }}
+	superRight = requests.Right{Doc: "Super", Check: func(r *request) error { return r.Caller.Strict().CheckSuper() }}
 
-	updateGroupRight = classic.Right{
+	updateGroupRight = requests.Right{
 		Doc: "Create on a new group, or Update on an existing group",
 		Check: func(r *request) error {
 			var body groupData
@@ -32,11 +32,11 @@ var (
 		},
 	}
 
-	getCluster, updateCluster = classic.OnCluster(rights.Get), classic.OnCluster(rights.Update)
+	getCluster, updateCluster = requests.OnCluster(rights.Get), requests.OnCluster(rights.Update)
 )
 
-func rightOnTopicField(field string) classic.Right {
-	return classic.Right{Doc: "any right on the topic", Check: func(r *request) error {
+func rightOnTopicField(field string) requests.Right {
+	return requests.Right{Doc: "any right on the topic", Check: func(r *request) error {
 		return r.AuthorizeTopic(authz.See, r.Fields[field])
 	}}
 }
@@ -44,24 +44,25 @@ func rightOnTopicField(field string) classic.Right {
 // maySee reports whether a list shows a name to the caller.
 func maySee(r *request, on rights.Resource) bool { return r.Caller.May(authz.See, on) }
 
-func (h *Handlers) messageRequestTypes() []classic.RequestType {
-	return []classic.RequestType{
+func (h *Handlers) messageRequestTypes() []requests.Type {
+	return []requests.Type{
 		{
 			Code: 12, Name: "QUERY_MESSAGE", Handler: h.queryMessages,
-			Right: classic.OnTopic(classic.SubOrGet), About: "`queryMsgByKey`, `queryMsgByUniqueKey`: search by key, id or tag",
+			Right: requests.OnTopic(requests.SubOrGet),
+			About: "`queryMsgByKey`, `queryMsgByUniqueKey`: search by key, id or tag",
 		},
 		{
 			Code: 33, Name: "VIEW_MESSAGE_BY_ID", Handler: h.viewMessage,
-			Right: classic.AnyAccount.WithNote("Sub or Get on the message's topic"), About: "`queryMsgById`",
+			Right: requests.AnyAccount.WithNote("Sub or Get on the message's topic"), About: "`queryMsgById`",
 		},
 	}
 }
 
-func (h *Handlers) clusterRequestTypes() []classic.RequestType {
-	return []classic.RequestType{
+func (h *Handlers) clusterRequestTypes() []requests.Type {
+	return []requests.Type{
 		{
 			Code: 106, Name: "GET_BROKER_CLUSTER_INFO", Handler: h.clusterInfo,
-			Right: classic.AnyAccount, About: "`clusterList`",
+			Right: requests.AnyAccount, About: "`clusterList`",
 		},
 		{
 			Code: 28, Name: "GET_BROKER_RUNTIME_INFO", Handler: h.runtimeInfo,
@@ -90,64 +91,64 @@ func (h *Handlers) clusterRequestTypes() []classic.RequestType {
 		},
 		{
 			Code: 224, Name: "GET_TOPICS_BY_CLUSTER", Handler: h.topicsOfCluster,
-			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list a cluster's topics",
+			Right: requests.AnyAccount.WithNote(answerIsFiltered), About: "list a cluster's topics",
 		},
 		{
 			Code: 219, Name: "GET_KVLIST_BY_NAMESPACE", Handler: h.listOrderConfigs,
-			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "list the ordered topics with their write queues",
+			Right: requests.AnyAccount.WithNote(answerIsFiltered),
+			About: "list the ordered topics with their write queues",
 		},
 	}
 }
 
-func (h *Handlers) queryRequestTypes() []classic.RequestType {
-	return []classic.RequestType{
+func (h *Handlers) queryRequestTypes() []requests.Type {
+	return []requests.Type{
 		{
 			Code: 304, Name: "GET_SYSTEM_TOPIC_LIST_FROM_NS", Handler: h.systemTopics,
-			Right: classic.AnyAccount, About: "list the system topics for the Dashboard",
+			Right: requests.AnyAccount, About: "list the system topics for the Dashboard",
 		},
 		{
 			Code: 305, Name: "GET_SYSTEM_TOPIC_LIST_FROM_BROKER", Handler: h.systemTopics,
-			Right: classic.AnyAccount, About: "`exportMetadata`",
+			Right: requests.AnyAccount, About: "`exportMetadata`",
 		},
 		{
 			Code: 206, Name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", Handler: h.topicList,
-			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "`topicList`",
+			Right: requests.AnyAccount.WithNote(answerIsFiltered), About: "`topicList`",
 		},
 		{
 			Code: 21, Name: "GET_ALL_TOPIC_CONFIG", Handler: h.topicTable,
-			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "get the settings of all topics",
+			Right: requests.AnyAccount.WithNote(answerIsFiltered), About: "get the settings of all topics",
 		},
 		{
 			Code: 201, Name: "GET_ALL_SUBSCRIPTIONGROUP_CONFIG", Handler: h.groupTable,
-			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "get the settings of all consumer groups",
+			Right: requests.AnyAccount.WithNote(answerIsFiltered), About: "get the settings of all consumer groups",
 		},
 		{
 			Code: 351, Name: "GET_TOPIC_CONFIG", Handler: h.topicConfig,
-			Right: classic.OnTopic(authz.See), About: "get a topic's settings",
+			Right: requests.OnTopic(authz.See), About: "get a topic's settings",
 		},
 		{
 			Code: 202, Name: "GET_TOPIC_STATS_INFO", Handler: h.topicStats,
-			Right: classic.OnTopic(authz.See), About: "`topicStatus`",
+			Right: requests.OnTopic(authz.See), About: "`topicStatus`",
 		},
 		{
 			Code: 208, Name: "GET_CONSUME_STATS", Handler: h.consumeStats,
-			Right: classic.OnGroup(authz.See, "consumerGroup").WithNote(answerIsFiltered),
+			Right: requests.OnGroup(authz.See, "consumerGroup").WithNote(answerIsFiltered),
 			About: "`consumerProgress`, connectors: get a group's offsets and lag",
 		},
 		{
 			Code: 300, Name: "QUERY_TOPIC_CONSUME_BY_WHO", Handler: h.groupsOfTopic,
-			Right: classic.OnTopic(authz.See).WithNote(answerIsFiltered),
+			Right: requests.OnTopic(authz.See).WithNote(answerIsFiltered),
 			About: "list the groups that have offsets in a topic",
 		},
 		{
 			Code: 203, Name: "GET_CONSUMER_CONNECTION_LIST", Handler: h.consumerConnections,
-			Right: classic.OnGroup(authz.See, "consumerGroup").WithNote(answerIsFiltered),
+			Right: requests.OnGroup(authz.See, "consumerGroup").WithNote(answerIsFiltered),
 			About: "`consumerConnection`: list a consumer group's members on all proxies",
 		},
 		{
 			Code: 204, Name: "GET_PRODUCER_CONNECTION_LIST", Handler: h.producerConnections,
-			Right: getCluster,
-			About: "`producerConnection`: list a group's classic producers on all proxies",
+			Right: getCluster, About: "`producerConnection`: list a group's classic producers on all proxies",
 		},
 		{
 			Code: 328, Name: "GET_ALL_PRODUCER_INFO", Handler: h.allProducers,
@@ -155,26 +156,27 @@ func (h *Handlers) queryRequestTypes() []classic.RequestType {
 		},
 		{
 			Code: 307, Name: "GET_CONSUMER_RUNNING_INFO", Handler: h.consumerRunningInfo,
-			Right: classic.OnGroup(rights.Get, "consumerGroup").WithNote("any right on its topics"), About: "`consumerStatus`",
+			Right: requests.OnGroup(rights.Get, "consumerGroup").WithNote("any right on its topics"),
+			About: "`consumerStatus`",
 		},
 	}
 }
 
-func (h *Handlers) changeRequestTypes() []classic.RequestType {
-	return []classic.RequestType{
+func (h *Handlers) changeRequestTypes() []requests.Type {
+	return []requests.Type{
 		{
 			Code: 17, Name: "UPDATE_AND_CREATE_TOPIC", Handler: h.updateTopic, IsAdminChange: true,
-			Right: classic.OnTopic(createOrUpdate).WithNote("Create for a new topic, Update for an existing topic"),
+			Right: requests.OnTopic(createOrUpdate).WithNote("Create for a new topic, Update for an existing topic"),
 			About: "`updateTopic`", TandemctlCommand: "topic create",
 		},
 		{
 			Code: 215, Name: "DELETE_TOPIC_IN_BROKER", Handler: h.deleteTopic, IsAdminChange: true,
-			Right: classic.OnTopic(rights.Delete),
+			Right: requests.OnTopic(rights.Delete),
 			About: "`deleteTopic`", TandemctlCommand: "topic delete",
 		},
 		{
 			Code: 216, Name: "DELETE_TOPIC_IN_NAMESRV", Handler: h.confirmRouteDeleted, IsAdminChange: true,
-			Right: classic.OnTopic(rights.Delete),
+			Right: requests.OnTopic(rights.Delete),
 			About: "`deleteTopic`; refused while a broker group still has the topic", TandemctlCommand: "topic delete",
 		},
 		{
@@ -184,35 +186,35 @@ func (h *Handlers) changeRequestTypes() []classic.RequestType {
 		},
 		{
 			Code: 207, Name: "DELETE_SUBSCRIPTIONGROUP", Handler: h.deleteGroup, IsAdminChange: true,
-			Right: classic.OnGroup(rights.Delete, "groupName"),
+			Right: requests.OnGroup(rights.Delete, "groupName"),
 			About: "`deleteSubGroup`; the offsets stay unless you add `-r true`", TandemctlCommand: "group delete",
 		},
 		{
 			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.updateGroupForbidden, IsAdminChange: true,
-			Right:            classic.OnGroup(rights.Update, "group"),
+			Right:            requests.OnGroup(rights.Update, "group"),
 			About:            "set, lift or show a ban on a group's push consumers reading a topic",
 			TandemctlCommand: "group update",
 		},
 		{
 			Code: 222, Name: "INVOKE_BROKER_TO_RESET_OFFSET", Handler: h.resetOffsets, IsAdminChange: true,
-			Right: classic.OnGroupAndTopic(rights.Update, "group"),
+			Right: requests.OnGroupAndTopic(rights.Update, "group"),
 			About: "`resetOffsetByTime`, even while consumers are running", TandemctlCommand: "offset reset",
 		},
 		{
 			Code: 309, Name: "CONSUME_MESSAGE_DIRECTLY", Handler: h.consumeDirectly, IsAdminChange: true,
-			Right: classic.OnGroup(rights.Update, "consumerGroup").WithNote("Sub or Get on the message's topic"),
+			Right: requests.OnGroup(rights.Update, "consumerGroup").WithNote("Sub or Get on the message's topic"),
 			About: "`queryMsgById -g -d`, or a resend in the Dashboard: hand a message to a classic consumer",
 		},
 		{
 			Code: 323, Name: "RESUME_CHECK_HALF_MESSAGE", Handler: h.resumeHalfMessageCheck, IsAdminChange: true,
-			Right: classic.AnyAccount.WithNote("Update on the message's topic"),
+			Right: requests.AnyAccount.WithNote("Update on the message's topic"),
 			About: "restart the checks of a transaction that Tandem has given up on",
 		},
 	}
 }
 
-func (h *Handlers) accountRequestTypes() []classic.RequestType {
-	return []classic.RequestType{
+func (h *Handlers) accountRequestTypes() []requests.Type {
+	return []requests.Type{
 		{Code: 3001, Name: "AUTH_CREATE_USER", Handler: h.createUser, Right: superRight, About: "`createUser`"},
 		{Code: 3002, Name: "AUTH_UPDATE_USER", Handler: h.updateUser, Right: superRight, About: "`updateUser`"},
 		{Code: 3003, Name: "AUTH_DELETE_USER", Handler: h.deleteUser, Right: superRight, About: "`deleteUser`"},

@@ -15,7 +15,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/nameserver"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -27,16 +28,16 @@ const maxTimestampedQueues = 256
 func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) {
 	brokers := object{}
 	for _, b := range h.brokers {
-		brokers[b.Name] = r.BrokerData(ctx, b)
+		brokers[b.Name] = h.options.BrokerData(ctx, r, b)
 	}
-	return r.BrokerDataAnswer(object{
-		"brokerAddrTable": brokers, "clusterAddrTable": object{h.options.ClusterName: slices.Sorted(maps.Keys(brokers))},
+	return nameserver.BrokerDataAnswer(r, object{
+		"brokerAddrTable": brokers, "clusterAddrTable": object{h.env.ClusterName: slices.Sorted(maps.Keys(brokers))},
 	})
 }
 
 // topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
 func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
-	lists, errs := route.AskAll(h.server.ReachableBrokers(), func(b *broker) (names []string, _ error) {
+	lists, errs := route.AskAll(h.env.Brokers.Reachable(), func(b *broker) (names []string, _ error) {
 		err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
 			if maySee(r, rights.Topic(t.GetName())) {
 				names = append(names, t.GetName())
@@ -50,14 +51,14 @@ func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
 	}
 	names := append([]string{}, slices.Concat(lists...)...)
 	slices.Sort(names)
-	return classic.JSONAnswer(object{"topicList": slices.Compact(names)})
+	return wire.JSONAnswer(object{"topicList": slices.Compact(names)})
 }
 
 func (h *Handlers) topicsOfCluster(ctx context.Context, r *request) (answer, error) {
 	if cluster := r.RequiredField("cluster"); r.Err != nil {
 		return answer{}, r.Err
-	} else if cluster != h.options.ClusterName {
-		return classic.JSONAnswer(object{"topicList": []string{}})
+	} else if cluster != h.env.ClusterName {
+		return wire.JSONAnswer(object{"topicList": []string{}})
 	}
 	return h.topicList(ctx, r)
 }
@@ -91,7 +92,7 @@ func (h *Handlers) exportTable(
 	}
 	files, err := admin.Export(ctx, kind)
 	if err != nil || len(files) == 0 {
-		return answer{}, cmp.Or(err, classic.Refuse(classic.SystemError, "config sync has sent no table"))
+		return answer{}, cmp.Or(err, wire.Refuse(wire.SystemError, "config sync has sent no table"))
 	}
 	if r.Caller.May(rights.Get, h.core.Gate.ClusterResource) {
 		return answer{Body: files[0].Data}, nil
@@ -160,7 +161,7 @@ func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) 
 	t := byBroker[h.brokers[slices.IndexFunc(h.brokers, func(b *broker) bool { return byBroker[b].Config != nil })]].Config
 	attributes := map[string]string{}
 	maps.Copy(attributes, t.GetAttributes())
-	return classic.JSONAnswer(object{
+	return wire.JSONAnswer(object{
 		"topicName": t.GetName(), "readQueueNums": t.GetReadQueues(), "writeQueueNums": t.GetWriteQueues(),
 		"perm": t.GetPerm(), "topicSysFlag": t.GetSysFlag(), "order": t.GetOrder(), "attributes": attributes,
 		"topicFilterType": strings.TrimPrefix(t.GetFilterType().String(), filterTypePrefix),
@@ -173,7 +174,7 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	var table classic.OffsetTable
+	var table wire.OffsetTable
 	for b, data := range byBroker {
 		ends, err := fetchQueueBounds(ctx, b, topic)
 		for id := range max(data.Config.GetReadQueues(), data.Config.GetWriteQueues()) {
@@ -214,7 +215,7 @@ func (h *Handlers) groupsOfTopic(ctx context.Context, r *request) (answer, error
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	for _, b := range h.server.ReachableBrokers() { // tools ask only one address
+	for _, b := range h.env.Brokers.Reachable() { // tools ask only one address
 		err := b.ConfigClient().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
 			if lag.GetTopic() == topic && maySee(r, rights.Group(lag.GetGroup())) {
 				names = append(names, lag.GetGroup())
@@ -226,5 +227,5 @@ func (h *Handlers) groupsOfTopic(ctx context.Context, r *request) (answer, error
 		}
 	}
 	slices.Sort(names)
-	return classic.JSONAnswer(object{"groupList": slices.Compact(names)})
+	return wire.JSONAnswer(object{"groupList": slices.Compact(names)})
 }

@@ -7,7 +7,8 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -24,7 +25,7 @@ type trafficCountGetter = func(*storagev1.TrafficCount) int64
 func getTraffic(
 	ctx context.Context, b *broker, kind storagev1.TrafficKind, topic, group string,
 ) (*storagev1.GetTrafficResponse, error) {
-	return classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
+	return brokers.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
 		return m.GetTraffic(ctx, &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group})
 	})
 }
@@ -84,7 +85,7 @@ func (h *Handlers) brokerStatsData(ctx context.Context, r *request) (answer, err
 		sum := of(w.GetCount())
 		return object{"sum": sum, "tps": perSecond(w, of), "avgpt": float64(sum) / float64(max(w.GetCount().GetCalls(), 1))}
 	}
-	return classic.JSONAnswer(object{
+	return wire.JSONAnswer(object{
 		"statsMinute": item(t.GetMinute()), "statsHour": item(t.GetHour()), "statsDay": item(t.GetDay()),
 	})
 }

@@ -1,6 +1,6 @@
 package mqadmin
 
-import "github.com/tandemlog/tandem/services/proxy/internal/classic"
+import "github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 
 // This file has the requests that the proxy refuses, each with what an operator does in its place.
 
@@ -15,14 +15,14 @@ const (
 		"`tandemctl promote` changes the master, and the key `nodes` lists the members"
 )
 
-func unsupported(code int32, name, about, replacement string) classic.RequestType {
-	return classic.RequestType{
-		Code: code, Name: name, About: about, UnsupportedAdvice: replacement, Right: classic.AnyAccount,
+func unsupported(code int32, name, about, replacement string) requests.Type {
+	return requests.Type{
+		Code: code, Name: name, About: about, UnsupportedAdvice: replacement, Right: requests.AnyAccount,
 	}
 }
 
-func unsupportedRequestTypes() []classic.RequestType {
-	return []classic.RequestType{
+func unsupportedRequestTypes() []requests.Type {
+	return []requests.Type{
 		unsupported(18, "UPDATE_AND_CREATE_TOPIC_LIST", "`updateTopicList`",
 			"use `updateTopic` for each topic, or `tandemctl config import`"),
 		unsupported(225, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST", "`updateSubGroupList`",

@@ -1,0 +1,112 @@
+package pulls
+
+import (
+	"bytes"
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
+	"github.com/tandemlog/tandem/services/proxy/internal/filter"
+)
+
+// maxFilteredScan is how many messages a pull with an SQL92 filter looks at unless its answer is full before. RocketMQ
+// looks at as many. A client has one pull under way for a queue, so this number bounds its speed.
+const maxFilteredScan = 800
+
+// filterScan collects the messages that pass a selector, over several reads.
+type filterScan struct {
+	selector    *filter.Selector
+	maxMessages int
+	bytesLeft   int // The first message may exceed it.
+
+	matched             *storagev1.GetResponse
+	matchCount, scanned int
+	full                bool
+}
+
+// readFiltered repeats a read until its answer is full, or maxFilteredScan messages were looked at. It returns copies
+// of the messages that pass.
+func readFiltered(
+	ctx context.Context, req *storagev1.GetRequest, selector *filter.Selector,
+	read func(*storagev1.GetRequest) (node.ReadResult, error),
+) (node.ReadResult, error) {
+	s := filterScan{selector: selector, maxMessages: int(req.GetMaxMessages()), bytesLeft: int(req.GetMaxBytes())}
+	for {
+		got, err := read(req)
+		found := err == nil && got.GetStatus() == storagev1.GetStatus_GET_STATUS_FOUND
+		if !found && s.matched != nil {
+			break // the next pull meets the same failure
+		}
+		if err == nil {
+			err = s.addMatches(got.GetResponse)
+			transport.ReleaseBuffer(got.Buffer)
+		}
+		if err != nil {
+			return node.ReadResult{}, err
+		}
+		next := s.matched.GetNextQueueOffset()
+		hasMore := found && next > req.GetQueueOffset() && next < s.matched.GetMaxQueueOffset()
+		if !hasMore || s.full || s.scanned >= maxFilteredScan || ctx.Err() != nil {
+			break
+		}
+		req = proto.CloneOf(req)
+		req.QueueOffset, req.MaxMessages = next, s.nextReadSize()
+	}
+	return node.ReadResult{GetResponse: s.matched}, nil //nolint:nilerr // after a failure, what was read before is the answer
+}
+
+// nextReadSize returns how many messages would fill the answer if they passed as often as the earlier ones.
+func (s *filterScan) nextReadSize() int32 {
+	return int32(max(1, min((s.maxMessages-s.matchCount)*s.scanned/max(s.matchCount, 1), maxFilteredScan-s.scanned)))
+}
+
+// addMatches filters the result of a read. The next offset of matched becomes the first that the answer lacks.
+func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
+	if s.matched == nil {
+		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}
+	}
+	k, i := s.matched, -1
+	k.NextQueueOffset, k.MinQueueOffset, k.MaxQueueOffset =
+		resp.GetNextQueueOffset(), resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()
+	cut := false
+	err := wire.EachRecord(resp, func(raw []byte, v *record.View) {
+		i++
+		if cut {
+			return
+		}
+		s.scanned++
+		if !matchesSelector(s.selector, v) {
+			return
+		}
+		size := max(len(raw), len(v.Body)+len(v.Properties))
+		if s.matchCount == s.maxMessages || s.matchCount > 0 && size > s.bytesLeft {
+			k.NextQueueOffset, cut = v.QueueOffset, true
+			return
+		}
+		s.matchCount, s.bytesLeft = s.matchCount+1, s.bytesLeft-size
+		if raw != nil {
+			k.Records = append(k.Records, bytes.Clone(raw))
+		} else {
+			k.Messages = append(k.Messages, resp.GetMessages()[i-len(resp.GetRecords())])
+		}
+	})
+	s.full = cut || s.matchCount == s.maxMessages || s.bytesLeft <= 0
+	return err
+}
+
+func matchesSelector(selector *filter.Selector, v *record.View) bool {
+	if selector == nil {
+		return true
+	}
+	props := map[string]string{}
+	record.EachProperty(v.Properties, func(name, value []byte) bool {
+		props[string(name)] = string(value)
+		return true
+	})
+	return selector.Match(props[record.PropertyTags], props)
+}

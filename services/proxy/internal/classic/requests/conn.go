@@ -1,0 +1,60 @@
+package requests
+
+import (
+	"errors"
+	"log/slog"
+	"net"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/services/proxy/internal/access"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+// Env is what the requests of all connections work with. Its fields never change.
+type Env struct {
+	Core        *core.Core
+	Transport   *transport.Server
+	Brokers     *brokers.Set
+	ClusterName string
+	// AddedProperties are the properties that records get on their way to a client.
+	AddedProperties []byte
+	// Tracer makes the spans of sends and changes; nil: no spans are exported.
+	Tracer trace.Tracer
+	Log    *slog.Logger
+}
+
+// Conn is a connection, with the facts about it that all subjects need. Its fields never change once it is served.
+type Conn struct {
+	*transport.Conn
+	Env          *Env
+	BrokerOfPort *brokers.Broker // the broker group of its port; nil: any
+	OnVIPPort    bool            // says that the client has connected to a VIP port
+	// Authenticator finds the account of each request.
+	Authenticator *access.Authenticator
+	// Owner leads the server from a request to the state that its subjects keep for the connection.
+	Owner any
+}
+
+// NewConn takes over a connection. brokerOfPort may be nil. The caller sets the remaining fields.
+func (e *Env) NewConn(nc net.Conn, brokerOfPort *brokers.Broker) *Conn {
+	var account *transport.Account
+	if brokerOfPort != nil && len(e.Brokers.All()) > 1 { // A single broker group competes with no other.
+		account = &brokerOfPort.Memory
+	}
+	return &Conn{Conn: e.Transport.NewConn(nc, account), Env: e, BrokerOfPort: brokerOfPort}
+}
+
+// ErrConnClosed ends a request whose client has left.
+var ErrConnClosed = errors.Join(wire.ErrNotLogged, net.ErrClosed)
+
+// MayBeFor reports whether the connection's port serves a broker group.
+func (c *Conn) MayBeFor(b *brokers.Broker) bool { return c.BrokerOfPort == nil || c.BrokerOfPort == b }
+
+// NewRecordEncoder returns an encoder of a broker group's records for the connection's client.
+func (c *Conn) NewRecordEncoder(b *brokers.Broker) wire.RecordEncoder {
+	return wire.NewRecordEncoder(b.StoreHost(c.LocalAddr), c.Env.AddedProperties)
+}

@@ -1,0 +1,437 @@
+package sends
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/proxy/internal/access"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// propGoShardingKey is what the Go client's hash selector chooses a queue by.
+const propGoShardingKey = "SHARDING_KEY"
+
+// sendFieldNames are the names of a send's header fields, which have a long and a short form.
+type sendFieldNames struct {
+	producerGroup, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties,
+	reconsumeTimes, maxReconsumeTimes, batch string
+}
+
+var (
+	shortNames = &sendFieldNames{"a", "b", "d", "e", "f", "g", "h", "i", "j", "l", "m"}
+	longNames  = &sendFieldNames{
+		"producerGroup", "topic", "defaultTopicQueueNums", "queueId", "sysFlag", "bornTimestamp", "flag", "properties",
+		"reconsumeTimes", "maxReconsumeTimes", "batch",
+	}
+)
+
+func fieldNamesOf(code int32) *sendFieldNames {
+	if code == wire.SendWithLongNames || code == wire.ReplyWithLongNames {
+		return longNames
+	}
+	return shortNames
+}
+
+// Right is the right for a send.
+var Right = requests.Right{
+	Doc: "Pub on the topic; also Create if the send creates the topic",
+	Check: func(r *requests.Request) error {
+		return r.AuthorizeTopic(rights.Pub, r.Field(fieldNamesOf(r.Code).topic))
+	},
+}
+
+// sendRequest is the part of a send that is never reused, as other sends may still look at its ticket.
+type sendRequest struct {
+	requests.Request
+	conn             *Conn
+	orderTicket      turn.Turn        // orders the send among the sends to its queue
+	clientFirstTryAt time.Time        // when the first try of the send came
+	bodyReservation  *bodyReservation // is set for a large body
+}
+
+func (r *sendRequest) sendFieldNames() *sendFieldNames { return fieldNamesOf(r.Code) }
+
+// takeOrderingTicket keeps the sends to a queue in their order of arrival. The connection's reader calls it.
+func (r *sendRequest) takeOrderingTicket() {
+	n := r.sendFieldNames()
+	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
+	r.conn.sendOrder.Take(q, &r.orderTicket)
+}
+
+// isBatch reports whether the body of a send is a list of messages.
+func (r *sendRequest) isBatch() bool {
+	batch := r.Field(r.sendFieldNames().batch)
+	return r.Code == wire.SendBatch || batch == "true" || batch == "1" // the C++ library writes 1
+}
+
+// parseMessages reads the messages of a send. A single one is appended to the empty list.
+func (r *sendRequest) parseMessages(messages []node.Message) []node.Message {
+	n, err := r.sendFieldNames(), error(nil)
+	if t := r.conn.Env.Transport; len(r.Body) > t.Options().MaxBody {
+		r.RecordErr(t.BodySizeError(len(r.Body)))
+		return nil
+	}
+	if r.isBatch() {
+		messages, err = parseBatch(r.Body, r.ReserveMemory)
+	} else {
+		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32Field(n.flag)})
+		messages[0].Properties, err = parseProperties(r.sentProperties())
+		if len(r.Body) == 0 && !wire.IsRetryTopic(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
+			err = errdefs.Invalid("body", "is empty")
+		}
+	}
+	r.RecordErr(err)
+	topic := strings.Clone(r.TopicField(n.topic)) // tables keep the name, and must not keep the whole header
+	sysFlag, born := r.Int32Field(n.sysFlag)&wire.BodyFlags, max(0, r.IntFieldOr(n.bornTime, 0))
+	attempts := int32(min(max(r.IntFieldOr(n.reconsumeTimes, 0), 0), 1<<30))
+	for i := range messages {
+		m := &messages[i]
+		m.Topic, m.SysFlag, m.ReconsumeTimes = topic, sysFlag, attempts
+		m.BornTimestamp, m.BornHost = born, r.conn.RemoteAddr
+	}
+	return messages
+}
+
+// sentProperties returns the properties of a send. A consumer's copy of a message may have grown beyond the limit.
+func (r *sendRequest) sentProperties() string {
+	n := r.sendFieldNames()
+	text := r.Field(n.properties)
+	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !wire.IsRetryTopic(r.Field(n.topic)) {
+		return text
+	}
+	props := sendgroup.DecodeProperties([]byte(text))
+	record.Fit(props)
+	return string(sendgroup.EncodeProperties(props))
+}
+
+// uniqueKey returns the id that the client has given a send, or "". A batch has an id of its own.
+func (r *sendRequest) uniqueKey() (id string) {
+	for pair := range strings.SplitSeq(r.Field(r.sendFieldNames().properties), "\x02") {
+		if value, ok := strings.CutPrefix(pair, record.PropertyUniqueKey+"\x01"); ok {
+			id = value
+		}
+	}
+	return id
+}
+
+// pendingSend is a send on its way through the steps authorizeAndParse, findDestination, prepareBatch and store. It is
+// stored in the queue that the client has chosen, unless its lite topic has another home. The type of the topic is not
+// checked, as a broker of RocketMQ does not check it for these clients.
+type pendingSend struct {
+	*sendRequest
+	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
+	span trace.Span      // is nil unless its trace is recorded.
+
+	broker                            *brokers.Broker
+	messages                          []node.Message
+	queueID                           int32
+	autoCreateQueueCount, maxAttempts int64
+
+	topicRoute      route.Topic
+	chosenBrokerErr error // says that only another broker group can take the send.
+	batch           route.Batch
+	firstPutTry     node.Try
+	putResults      []*client.Result
+	liteRouting
+
+	// This is the memory for the header and the message of a usual send.
+	header           frame.Command
+	headerFieldsBuf  [16]frame.Field
+	singleMessageBuf [1]node.Message
+}
+
+var sendPool = sync.Pool{New: func() any { return new(pendingSend) }}
+
+func newPendingSend() *pendingSend {
+	return sendPool.Get().(*pendingSend) //nolint:errcheck // The pool holds nothing else.
+}
+
+// recycle frees an answered send that was confirmed, or never reached a storage. After any other outcome, a storage
+// that hangs may still read its messages.
+func (x *pendingSend) recycle() {
+	x.RecycleBody()
+	*x = pendingSend{}
+	sendPool.Put(x)
+}
+
+// parseSend reads the fields and the messages of a send. It does not wait.
+func (x *pendingSend) parseSend() error {
+	r, n := x.sendRequest, x.sendFieldNames()
+	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.singleMessageBuf[:0]), r.Int32Field(n.queueID)
+	x.autoCreateQueueCount, x.maxAttempts = r.IntFieldOr(n.defaultQueues, 0), r.IntFieldOr(n.maxReconsumeTimes, -1)
+	if r.Err != nil {
+		return r.Err
+	}
+	dropClientSetLiteQueues(x.messages)
+	return r.authorizeLightQueues(x.messages)
+}
+
+// isConsumerRetry reports whether the send is the retry of a consumer whose send back has failed.
+func (x *pendingSend) isConsumerRetry() bool {
+	return len(x.messages) == 1 && wire.IsRetryTopic(x.messages[0].Topic)
+}
+
+// findDestination waits for the sender's quota, and finds the topic and the queue.
+func (x *pendingSend) findDestination() error {
+	s := x.conn.service
+	if err := s.env.Core.CheckCopies(x.ctx, x.Caller, x.messages...); err != nil {
+		return err
+	}
+	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendFieldNames().properties)))
+	if err != nil || x.isConsumerRetry() {
+		return err
+	}
+	name := x.messages[0].Topic
+	x.topicRoute, x.queueID, x.chosenBrokerErr = s.resolveSendQueue(x.ctx, x.Caller, x.broker, name,
+		x.queueID, x.autoCreateQueueCount)
+	if x.chosenBrokerErr == nil || x.OneWay() || x.MayBeOneWay() && wire.IsOutage(x.chosenBrokerErr) {
+		return x.routeToHome()
+	}
+	return x.chosenBrokerErr
+}
+
+// prepareBatch gives the messages the form in which they are stored in their topic.
+func (x *pendingSend) prepareBatch() error {
+	if x.isConsumerRetry() {
+		return nil
+	}
+	s, first, batch := x.conn.service, &x.messages[0], &x.batch
+	x.markForwardedForDedup(x.topicRoute, x.broker, x.messages)
+	*batch = route.Batch{
+		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, CPUShardKey: x.conn.ID,
+		Sender: x.conn, Unrefusable: x.MayBeOneWay(),
+	}
+	if x.hasHomeBroker {
+		batch.OrderTicket = &x.homeOrderTicket
+	}
+	asked := sendOptionsOf(first)
+	batch.Timed, batch.Half = asked.isTimed && !batch.SentAsBatch, asked.isHalf && !batch.SentAsBatch
+	if asked.hasPriority {
+		setBatchPriority(x.topicRoute, batch)
+	}
+	if err := s.setLiteQueueProperty(x.ctx, x.topicRoute, x.messages); err != nil {
+		return err
+	}
+	if batch.HasPriority {
+		data, _ := x.topicRoute.QueuesAt(x.broker.Broker)
+		x.queueID = data.QueueForPriority(batch.Priority)
+	}
+	if batch.Half {
+		x.conn.client.RememberCaller(x.Caller)
+		x.conn.markHalfMessageSender(first, x.Field(x.sendFieldNames().producerGroup))
+	}
+	// The client may not have sent a heartbeat yet.
+	if id := asked.replyToClientID; id != "" && len(id) <= rocketmq.MaxClassicClientID {
+		first.SetProperty(propReplyTo, x.conn.client.Register(x.Caller, id)) // The reply repeats it.
+	}
+	return nil
+}
+
+// store puts the batch, and keeps the results unless the send is one-way. It does not wait after a confirmed first try.
+func (x *pendingSend) store() error {
+	s, b := x.conn.service, x.broker
+	if x.isConsumerRetry() {
+		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
+		result, err := s.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
+		x.putResults = []*client.Result{result}
+		return err
+	}
+	if x.homeByMessage != nil {
+		return x.storeAtHomes()
+	}
+	if x.OneWay() {
+		return s.putOneWay(x.ctx, b, x.topicRoute, x.queueID, x.batch, x.chosenBrokerErr)
+	}
+	err := x.chosenBrokerErr
+	if err == nil {
+		x.putResults, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topicRoute.CanSendElsewhere(b.Broker))
+	}
+	if !route.IsFinalOutcome(x.putResults, err) && x.MayBeOneWay() && !isPinnedToQueue(x.batch) &&
+		x.topicRoute.CanSendElsewhere(b.Broker) {
+		x.putResults, err = s.storeAtOtherBroker(x.ctx, b, x.topicRoute, x.queueID, x.batch)
+	}
+	return err
+}
+
+// isPinnedToQueue reports whether a batch should fail rather than go to another broker group.
+func isPinnedToQueue(batch route.Batch) bool {
+	return batch.Half || batch.Messages[0].Property(propGoShardingKey) != ""
+}
+
+// storeAtOtherBroker stores a batch in another broker group, even if the time of its request is over.
+func (s *Service) storeAtOtherBroker(
+	ctx context.Context, b *brokers.Broker, t route.Topic, queueID int32, batch route.Batch,
+) ([]*client.Result, error) {
+	batch.OrderTicket.End()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requests.Timeout)
+	defer cancel()
+	results, err := s.env.Core.DivertBatch(ctx, t, b.Broker, queueID, batch)
+	if err == nil {
+		b.CountSent(results)
+	}
+	return results, err
+}
+
+// oneWayTries is how often a one-way send is tried. With requests.Timeout for each, the tries outlast an election.
+const oneWayTries = 3
+
+// putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What b cannot take, or refuses,
+// goes to another broker group where the topic allows that; else it waits for b's next master.
+func (s *Service) putOneWay(
+	ctx context.Context, b *brokers.Broker, t route.Topic, queueID int32, batch route.Batch, refusal error,
+) error {
+	results, err := []*client.Result(nil), refusal
+	batch.EnsurePutID()
+	for try := 1; ; try++ {
+		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
+		if batch.FirstTry.IsUnclaimed() || refusal == nil && (!spared || !b.Down()) {
+			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
+				break
+			}
+			batch.RecordOutcome(results, err)
+			batch.OrderTicket.Repeat()
+		}
+		if spared {
+			results, err = s.storeAtOtherBroker(ctx, b, t, queueID, batch)
+			break
+		}
+		if refusal != nil || try == oneWayTries || b.InLongOutage() || s.env.Transport.IsStopping() {
+			break
+		}
+		var cancel context.CancelFunc
+		//nolint:fatcontext // twice at most
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), requests.Timeout)
+		defer cancel()
+	}
+	if err == nil && !client.Stored(results[0].GetStatus()) {
+		return wire.PutError(results[0])
+	}
+	return err
+}
+
+// sendOptions is what the properties of a message ask of the proxy.
+type sendOptions struct {
+	isTimed, isHalf, hasPriority bool
+	replyToClientID              string
+}
+
+func sendOptionsOf(m *node.Message) (w sendOptions) {
+	record.EachProperty(m.Properties, func(name, value []byte) bool {
+		switch string(name) {
+		case record.PropertyTimerDeliverMs, record.PropertyTimerDelayMs, record.PropertyTimerDelaySec:
+			w.isTimed = true
+		case record.PropertyTransactionMessage:
+			w.isHalf = strings.EqualFold(string(value), "true")
+		case rocketmq.PropertyPriority:
+			w.hasPriority = true
+		case propReplyTo:
+			w.replyToClientID = string(value)
+		}
+		return true
+	})
+	return w
+}
+
+// resolveSendQueue returns the topic and the queue of a send. The topic is also returned with a refusal.
+func (s *Service) resolveSendQueue(
+	ctx context.Context, who access.Caller, b *brokers.Broker, topic string, queueID int32, queues int64,
+) (route.Topic, int32, error) {
+	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueueCount(data) }
+	t, data, err := b.QueueData(ctx, topic, fits)
+	if errors.Is(err, route.ErrNoTopic) && (s.opts.AutoCreateTopics || topic == b.Name) {
+		if err = who.AutoCreateTopic(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
+			t, data, err = b.QueueData(ctx, topic, fits)
+		}
+	}
+	switch {
+	case err != nil:
+	case data.RefusesSends():
+		err = route.ErrBrokerPermission.With("broker", b.Name)
+	case t.AcceptingQueueCount(data) == 0, queueID < 0 && data.Config.GetWriteQueues() == 0:
+		err = wire.Refuse(wire.NoPermission, "the topic may not be written; %s", t.WriteRemedy())
+	case !fits(t, data):
+		err = wire.Refuse(wire.NotAvailable, "the topic %s has no write queue %d", topic, queueID)
+	case queueID < 0:
+		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueueCount(data)),
+			max(data.Config.GetReadQueues(), 1)))
+	}
+	return t, queueID, err
+}
+
+// createTopic creates a topic at b. A topic that no broker group has is created in the others too, or the client's
+// next route would have only the first.
+func (s *Service) createTopic(ctx context.Context, b *brokers.Broker, t route.Topic, topic string, asked int64) error {
+	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
+		return b.EnsureTopic(ctx, topic, 1)
+	}
+	if s.env.Core.IsBrokerRetiring(ctx, b.Broker) {
+		return wire.Refuse(wire.NotAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
+	}
+	queues := s.opts.DefaultQueueCount
+	if asked > 0 {
+		queues = int32(min(asked, int64(queues)))
+	}
+	return cmp.Or(route.DoAll(s.brokers, func(other *brokers.Broker) error {
+		if other == b {
+			return b.EnsureTopic(ctx, topic, queues)
+		}
+		if len(t.QueueDatas) == 0 && !other.Down() && !s.env.Core.IsBrokerRetiring(ctx, other.Broker) {
+			s.env.LogFailure("CreateTopic", other.EnsureTopic(ctx, topic, queues)) // its first send tries again
+		}
+		return nil
+	})...)
+}
+
+// RecallMessage removes a timed message that still waits.
+func (c *Conn) RecallMessage(ctx context.Context, r *requests.Request) (wire.Answer, error) {
+	topic := r.TopicField("topic")
+	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
+	words := strings.Split(string(text), " ")
+	if err != nil || len(words) != 5 || c.Env.Brokers.ByName(words[2]) == nil {
+		r.RecordErr(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").
+			WithRemedy("pass it on unchanged"))
+	}
+	if r.Err != nil {
+		return wire.Answer{}, r.Err
+	}
+	id, err := c.Env.Brokers.ByName(words[2]).TxAndRecallClient.Recall(ctx, topic, words[4])
+	return wire.Answer{Fields: map[string]string{"msgId": id}}, err
+}
+
+// authorizeLightQueues checks Pub on each light queue that the messages enter. The storage sees only the proxy.
+func (r *sendRequest) authorizeLightQueues(messages []node.Message) error {
+	if r.Caller.Unrestricted() {
+		return nil
+	}
+	for _, m := range messages {
+		for name := range strings.SplitSeq(m.Property(record.PropertyInnerMultiDispatch), ",") {
+			if name == "" {
+				continue
+			}
+			if err := r.Caller.Check(rights.Pub, rights.Topic(name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

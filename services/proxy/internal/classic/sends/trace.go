@@ -1,0 +1,68 @@
+package sends
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
+)
+
+// startSpan begins a trace for a send, or goes on with the application's trace. For a send that is not recorded it
+// returns ctx, which is untraced.
+func (x *pendingSend) startSpan(ctx context.Context) context.Context {
+	tracer := x.conn.Env.Tracer
+	if tracer == nil {
+		return ctx
+	}
+	parent := context.Background()
+	if properties := x.firstMessageProperties(); strings.Contains(properties, record.PropertyTraceParent) {
+		carrier := propagation.MapCarrier(sendgroup.DecodeProperties([]byte(properties)))
+		parent = propagation.TraceContext{}.Extract(parent, carrier)
+	}
+	if _, span := tracer.Start(parent, "SendMessage", requests.ServerSpan...); span.IsRecording() {
+		x.span = span
+		return trace.ContextWithSpan(ctx, span)
+	}
+	return ctx
+}
+
+// endSpan ends the span of a recorded send with its outcome.
+func (x *pendingSend) endSpan(a wire.Answer, err error) {
+	r, span := x.sendRequest, x.span
+	if span == nil {
+		return
+	}
+	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
+		attribute.String("messaging.operation.name", "send"),
+		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendFieldNames().topic))),
+		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())))
+	requests.EndSpan(span, a, err)
+}
+
+// firstMessageProperties returns the properties of a send's first message, or "" if they are malformed or too long.
+func (r *sendRequest) firstMessageProperties() string {
+	if !r.isBatch() {
+		if text := r.Field(r.sendFieldNames().properties); len(text) <= record.MaxProperties {
+			return text
+		}
+		return ""
+	}
+	if len(r.Body) < batchItemHead {
+		return ""
+	}
+	size := min(int(binary.BigEndian.Uint32(r.Body)), len(r.Body))
+	first, err := parseBatch(r.Body[:size], func(int) error { return nil })
+	if err != nil || len(first) == 0 {
+		return ""
+	}
+	return string(first[0].Properties)
+}

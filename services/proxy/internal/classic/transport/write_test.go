@@ -1,0 +1,40 @@
+package transport
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"testing"
+	"time"
+)
+
+func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	client, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	nc, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	want := bytes.Repeat([]byte("eleven byte"), 1<<20)
+	c := &Conn{server: new(Server), netConn: nc, socket: socketOf(nc), close: func() {}}
+	c.writeStallTimer = time.NewTimer(IdleTimeout)
+	c.queuedChunks = []writeChunk{{frames: want[:5]}, {frames: want[5:]}}
+	c.addUnsentBytes(len(want))
+	c.FlushNonBlocking()
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("the client has read other bytes: %v", err)
+	}
+	if c.awaitCondition(nil, func() bool { return !c.writing }); c.requestBytes != 0 {
+		t.Errorf("the connection still holds %d bytes", c.requestBytes)
+	}
+}

@@ -1,0 +1,84 @@
+package wire
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/filter"
+)
+
+// maxStorageTags is the longest tag expression that a storage takes, in bytes.
+const maxStorageTags = 4096
+
+// Subscription is the filter of one consumer for one topic. Clients check tags again, so a tag filter may pass too
+// much. They do not check SQL92.
+type Subscription struct {
+	Expression       string
+	IsSQL            bool
+	Version          int64
+	StorageTagFilter string // the tag filter for the storage; empty passes all messages
+	// Selector returns nil for a tag filter.
+	Selector func() (*filter.Selector, error)
+}
+
+// MatchAll passes all messages.
+var MatchAll = NewSubscription("", "")
+
+// NewSubscription returns the filter for an expression of a kind, which is TAG, SQL92 or empty.
+func NewSubscription(expression, kind string) *Subscription {
+	sub := &Subscription{Expression: expression, IsSQL: kind != "" && kind != "TAG"}
+	sub.Selector = sync.OnceValues(func() (*filter.Selector, error) {
+		if !sub.IsSQL {
+			return nil, nil
+		}
+		if kind != "SQL92" {
+			return nil, core.ErrFilter.WithMsg("%.32q is neither TAG nor SQL92", kind)
+		}
+		selector, err := filter.Parse(expression)
+		if err != nil {
+			return nil, core.ErrFilter.WithMsg("%v; correct the expression of the subscription", err)
+		}
+		return selector, nil
+	})
+	if !sub.IsSQL && storageAcceptsTags(expression) {
+		sub.StorageTagFilter = expression
+	}
+	return sub
+}
+
+// StorageTagFilter returns the filter that a storage gets for a tag expression. An empty one passes all messages.
+func StorageTagFilter(expression string) string {
+	return NewSubscription(expression, "").StorageTagFilter
+}
+
+// SubscriptionOfPull is NewSubscription for the strings of a header, which it does not keep.
+func SubscriptionOfPull(expression, kind string) *Subscription {
+	if expression == "*" && (kind == "" || kind == "TAG") {
+		return MatchAll
+	}
+	const longestKind = 128 // bytes; an error shows less of it
+	return NewSubscription(strings.Clone(expression), strings.Clone(kind[:min(len(kind), longestKind)]))
+}
+
+// MemorySize estimates what a subscription holds with its parsed filter, in bytes.
+func (s *Subscription) MemorySize() int {
+	if s.IsSQL {
+		return filter.Size(s.Expression)
+	}
+	return 16 * len(s.Expression)
+}
+
+// storageAcceptsTags reports whether the storage reads a tag expression as clients do, which trim only ASCII from tags.
+func storageAcceptsTags(expression string) bool {
+	if _, err := record.ParseTagFilter(expression); err != nil || len(expression) > maxStorageTags {
+		return false
+	}
+	for tag := range strings.SplitSeq(expression, "||") {
+		if strings.TrimSpace(tag) != strings.TrimFunc(tag, func(c rune) bool { return c <= ' ' }) {
+			return false
+		}
+	}
+	return strings.ToValidUTF8(expression, "") == expression
+}
