@@ -229,6 +229,7 @@ ci-processes:
 	  TESTFLAGS='-slack 9s -steps sync-master-down,async-forced,reset-back'
 	@.ci/stage procedures $(MAKE) -o build procedures \
 	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
+	@.ci/stage roll-back $(MAKE) -o build procedures SCENES=roll-back,roll-back-services,roll-back-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
 	@.ci/stage interop $(MAKE) -o build interop TESTFLAGS=-short
 	@.ci/stage clients $(MAKE) -o build clients FORM=mixed RIGHTS=1 LAYOUTS=two \

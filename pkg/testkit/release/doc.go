@@ -24,6 +24,6 @@
 //     likewise keeps calling the nodes that it has replaced: give those ports that no test uses, such as 2900.
 //  5. Let deploy/e2e/procedures upgrade from it, and give the release before it a scene in deploy/e2e/ledgerfaults.
 //     CI builds only the last release, so a procedure that needs an earlier one gets a scene of its own.
-//     Add the release to CONTRIBUTING.md, and to the table in UPGRADE.md.
+//     The scenes roll-back* and their section of UPGRADE.md go back to it. Add the release to the table on that page.
 //  6. In the next commit, raise the number in pkg/version and in the chart, and give it a row in UPGRADE.md.
 package release

@@ -17,8 +17,7 @@ func (a *app) ledgerMemberCommand() *cobra.Command {
 			"and the settings group, selfId and listen. Do not set peers, and do not bootstrap it. The node is\n" +
 			"added as a non-voter, copies the log, and is then promoted to a voter.\n\n" +
 			"After the first change the group takes its members from the log. Keep `peers` current all the same,\n" +
-			"because `ledger recover` needs it. Versions before 0.3.0 cannot join such a group or open its data\n" +
-			"directories.",
+			"because `ledger recover` needs it.",
 		Example: "  tandemctl ledger member list\n" +
 			"  tandemctl ledger member replace n0 n3 10.0.0.4:20911",
 	})

@@ -81,8 +81,7 @@ func (a *app) putCommand() *cobra.Command {
 	fs.BoolVar(&f.number, "number", false, "add a running number to the end of each body")
 	fs.IntVar(&f.batch, "batch", 0, "send this many messages in one batch, which is stored whole in one queue")
 	fs.BoolVar(&f.stream, "stream", false, "send over one stream, without waiting for each answer")
-	fs.BoolVar(&f.resend, "resend", false,
-		"send again when the outcome is unknown; a master of version 0.4.0 or later stores the message once")
+	fs.BoolVar(&f.resend, "resend", false, "send again when the outcome is unknown; the master stores the message once")
 	fs.BoolVar(&f.trace, "trace", false, "have the nodes record one trace of all messages, whatever their sampleRatio")
 	fs.BoolVarP(&f.quiet, "quiet", "q", false, "print only the totals at the end")
 	return cmd
