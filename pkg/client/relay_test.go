@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Like a master of release 2, the fake has no RelayChecks.
+// Like a master of version 0.2.0, the fake has no RelayChecks.
 func TestARelayChoosesTheProducerAtAnOlderMaster(t *testing.T) {
 	t.Parallel()
 	master := clienttest.Start(t, clienttest.Options{})

@@ -38,7 +38,8 @@ func (s *site) fillCold(ctx context.Context) (backlog span) {
 	marker, p := s.producer(ctx, 1, sendTopic), s.producer(ctx, 1, coldTopics()...)
 	filler := s.producer(ctx, 1, sendTopic)
 	p.Batch, filler.Batch = coldBatch, coldBatch
-	// Release 5 maps its first file twice, and the kernel does not drop such pages. So the backlog begins behind it.
+	// Version 0.5.0 maps its first file twice, and the kernel does not drop such pages. So the backlog begins behind
+	// it.
 	for backlog.from = must.Get(marker.Place()); backlog.from < putFile; backlog.from = must.Get(marker.Place()) {
 		filler.Flood(ctx, 32, 1024, time.Minute)
 		allGood("the sends before the backlog", filler.Take())

@@ -182,7 +182,7 @@
 // 8. The node should accept writes within 5 s of its start after a kill -9.
 //
 // With `ROWS=rest`, the master of three nodes with three proxies and no clients should answer at most 10 calls a
-// second, and use 0.4 of the CPU that it uses in release 6.
+// second, and use 0.4 of the CPU that it uses in version 0.6.0.
 //
 // With `ROWS=dedup`, sends and puts to a topic with a window should keep 0.9 of their rate. Ten million messages in a
 // window should take at most 32 bytes each, and delay a start or a failover by at most 1 s.

@@ -31,7 +31,7 @@ type settings struct {
 	configSync  bool
 	syncTimeout time.Duration // ha.configSyncTimeout
 	smallDisk   bool          // n0 has a disk that can be filled
-	release1    string        // the folder of release 1's binaries, to be run in place of this tree's
+	release1    string        // the folder of version 0.1.0's binaries, to be run in place of this tree's
 
 	// linked says that the nodes call each other over links that can be disturbed. These hide the death of a process, as
 	// any TCP proxy does.

@@ -32,7 +32,7 @@ var cpu = semaphore.NewWeighted(8)
 
 // play plays a scene in the subtests FORM/LAYOUT.
 func play(t *testing.T, s scene) {
-	if !s.old { // the compiler of release 1 would take the CPU from other scenes
+	if !s.old { // the compiler of version 0.1.0 would take the CPU from other scenes
 		t.Parallel()
 	}
 	if s.on == nil {

@@ -16,7 +16,7 @@ type scene struct {
 	on     []layout     // nil: three and five nodes
 	ci     layout       // with -short; empty: left out
 	layout layout       // of this run of the scene
-	old    bool         // all nodes begin as release 1
+	old    bool         // all nodes begin as version 0.1.0
 	// separate says that the scene harms config sync nodes alone, which brokers do not allow.
 	separate bool
 	settings
@@ -196,7 +196,7 @@ func upgrade(t *trial) {
 	t.replace(replaced, 0, dead)
 }
 
-// mixedVersions kills the master while one node is of release 1: first that node, then another one.
+// mixedVersions kills the master while one node is of version 0.1.0: first that node, then another one.
 func mixedVersions(t *trial) {
 	noElection := func() {
 		t.step(bounds{pause: unnoticed, sameEpoch: true}, func() { t.wait(2 * timeout) })

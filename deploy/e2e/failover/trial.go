@@ -203,12 +203,12 @@ func (t *trial) awaitSuccessor(old int) {
 	t.await("another master", func() bool { return t.role(0) != old })
 }
 
-// isOld reports whether a node is of release 1.
+// isOld reports whether a node is of version 0.1.0.
 func (t *trial) isOld(n *cluster.Node) bool {
 	return filepath.Dir(n.Storage().Bin) != filepath.Clean(t.Bin)
 }
 
-// awaitGroup waits until all nodes follow the master and, unless one is of release 1, the group says that it is ready.
+// awaitGroup waits until all nodes follow the master and, unless one is of 0.1.0, the group says that it is ready.
 func (t *trial) awaitGroup() {
 	for _, g := range []*trial{t, t.neighbour} {
 		if g == nil {

@@ -40,10 +40,10 @@
 //	upgrade1, upgrade2  a group of that release is upgraded node by node, and no append fails. A change of members is
 //	                    refused until the last one is; then the group gets an id, and a member is replaced. It needs
 //	                    the Git history
-//	upgrade3, upgrade4  the same from releases 3 and 4, which refuse no change. From release 4 on, a group has an id
-//	upgrade5            the same from release 5
-//	upgrade6            the same from release 6
-//	upgrade7            the same from release 7
+//	upgrade3, upgrade4  the same from 0.3.0 and 0.4.0, which refuse no change. From 0.4.0 on, a group has an id
+//	upgrade5            the same from version 0.5.0
+//	upgrade6            the same from version 0.6.0
+//	upgrade7            the same from version 0.7.0
 //	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
 //	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //

@@ -128,7 +128,7 @@ func unpackReleases(bin, earlier string) string {
 			programs = []string{"broker", "storage", "configsync", "proxy", "ledger", "tandemctl"}
 		}
 		built := must.Get(cluster.BuildCommit(ctx, tree, earlier, programs...))
-		// Release 5 has no unit files for separate services and ledgers, so those are today's.
+		// Version 0.5.0 has no unit files for separate services and ledgers, so those are today's.
 		unpack(earlier, cmp.Or(*prebuilt[earlier], built), "deploy/config", filepath.Join(tree, "deploy/config"))
 		return dir
 	})

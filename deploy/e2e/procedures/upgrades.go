@@ -21,7 +21,7 @@ func upgradeOf(name string, install section, headings ...string) procedure {
 }
 
 // upgradeWithOldSettings upgrades brokers that still have local routes and a standby which they do not list. It plays
-// the steps that release 5 makes necessary, without the time for building that release.
+// the steps that version 0.5.0 makes necessary, without the time for building that release.
 func upgradeWithOldSettings(install section) procedure {
 	all := brokers(mainSite()...)
 	all.standby = standbyHost

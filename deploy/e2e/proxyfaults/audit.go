@@ -119,7 +119,7 @@ func (r *run) lanes(g group) func(message, judge.Handling) string {
 	}
 }
 
-// judgeOverlaps is for the scenes in which no coordinator of release 2 leads.
+// judgeOverlaps is for the scenes in which no coordinator of version 0.2.0 leads.
 func (r *run) judgeOverlaps() {
 	all := r.history.Overlaps(func(began, running judge.Event) bool {
 		return judge.SameStream(began, running) && !r.floods.Near(began.At, 0, 20*time.Second)

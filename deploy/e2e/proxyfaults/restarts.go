@@ -134,7 +134,7 @@ func (r *run) playUpgrade(ctx context.Context) {
 	r.audit(ctx)
 }
 
-// awaitSnapshot waits until a node of release 2 has saved two further snapshots. It saves none that it cannot read.
+// awaitSnapshot waits until a node of version 0.2.0 has saved two further snapshots. It saves none that it cannot read.
 func (r *run) awaitSnapshot(ctx context.Context, node int) {
 	var last []byte
 	changes := -1

@@ -24,7 +24,7 @@ func credentialsOf(secret string) []string {
 	return []string{"TANDEM_ACCESS_KEY=" + application, "TANDEM_SECRET_KEY=" + secret}
 }
 
-// playSecure takes a group of release 2 to enforced rights and TLS on all ports, as the manual says.
+// playSecure takes a group of version 0.2.0 to enforced rights and TLS on all ports, as the manual says.
 func (r *run) playSecure(ctx context.Context) {
 	round := func(rightsMode, tlsMode string) func() {
 		return func() { r.round(ctx, cluster.Security{Rights: rightsMode, TLS: tlsMode}) }
@@ -53,7 +53,7 @@ func (r *run) playSecure(ctx context.Context) {
 }
 
 // round restarts all processes in turn with this tree's programs and these settings: the proxies first, and the master
-// last. A master of release 2 does not hand over when it is stopped, so another node is promoted before.
+// last. A master of version 0.2.0 does not hand over when it is stopped, so another node is promoted before.
 func (r *run) round(ctx context.Context, s cluster.Security) {
 	must.Do(r.Secure(s))
 	master := must.Get(r.Ready(ctx))

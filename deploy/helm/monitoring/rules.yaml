@@ -20,7 +20,7 @@ groups:
           )
           or 0 * group by (namespace, tandem_cluster, tandem_broker) (tandem:node:info{tandem_broker!=""})
 
-      # Left out while the group has a node of release 2, which does not say whether it leads.
+      # Left out while the group has a node of version 0.2.0, which does not say whether it leads.
       - record: tandem:group:configsync_leaders
         expr: |
           (

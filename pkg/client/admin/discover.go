@@ -249,7 +249,7 @@ func explainSilence(err error, addr string) error {
 var errSilent = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "no answer").
 	WithRemedy("see whether its process or machine hangs, and whether the network lets this machine reach it")
 
-// describeReleased describes a node of release 1 or 2, whose status names only the node beside it.
+// describeReleased describes a node of version 0.1.0 or 0.2.0, whose status names only the node beside it.
 func describeReleased(ctx context.Context, conn *grpc.ClientConn) (*clusterv1.DescribeResponse, error) {
 	s, err := storagev1.NewStorageAdminServiceClient(conn).Status(ctx, &storagev1.StatusRequest{})
 	if diagnosis.WitnessOnly(s) {

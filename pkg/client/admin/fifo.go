@@ -23,7 +23,7 @@ var ErrFIFOLag = errdefs.New(errdefs.FailedPrecondition, "FIFO_HAS_LAG", "messag
 // Bits of a topic's permission.
 const permWrite, permRead = 2, 4
 
-// isFIFO includes parent topics, because proxies of release 5 move lite topics when the parent's queues change.
+// isFIFO includes parent topics, because proxies of version 0.5.0 move lite topics when the parent's queues change.
 func isFIFO(t *config.Topic) bool {
 	return typeOf(t) == rocketmq.TypeFIFO || isLiteParent(t)
 }

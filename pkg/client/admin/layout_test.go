@@ -60,7 +60,7 @@ func (w world) withoutProxies() world {
 	return w.down("p")
 }
 
-// released leaves what the status of a node of release 2 says.
+// released leaves what the status of a node of version 0.2.0 says.
 func (w world) released() world {
 	for _, said := range w.withoutProxies() {
 		said.Node.Address, said.Node.Peers = "", nil

@@ -120,7 +120,7 @@ func (c *Cluster) Queues(ctx context.Context, topic string) ([]In[*client.Queue]
 	})
 }
 
-// removedUnread counts the messages that retention has taken from a group. A node of release 2 does not count them;
+// removedUnread counts the messages that retention has taken from a group. A node of version 0.2.0 does not count them;
 // then they are those between the group's offset, if it has one, and the first of the queue.
 func removedUnread(l *config.Lag) int64 {
 	if l.GetRemoved() > 0 || l.GetOffset() < 0 {

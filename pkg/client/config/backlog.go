@@ -12,7 +12,7 @@ import (
 )
 
 // DeleteTopicWithBacklog removes a topic, and moves all consumer groups past its messages and their retries. So a
-// topic that is created again is empty for them. A node of release 6 or older moves only the groups that the caller may
+// topic that is created again is empty for them. A node of 0.6.0 or older moves only the groups that the caller may
 // reset.
 func (c *Client) DeleteTopicWithBacklog(ctx context.Context, name string, cond Condition) error {
 	resp, err := c.Topics().once.DeleteTopic(ctx, &configsyncv1.DeleteTopicRequest{

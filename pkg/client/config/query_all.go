@@ -36,7 +36,7 @@ func (o *Offsets) QueryAll(
 	return results, nil
 }
 
-// queryNode sends a batch to one node. A node of release 5 or older gets one call for each query, so that the master
+// queryNode sends a batch to one node. A node of 0.5.0 or older gets one call for each query, so that the master
 // still answers while only its slaves are upgraded.
 func queryNode(
 	ctx context.Context, service configsyncv1.OffsetServiceClient, queries []*configsyncv1.QueryRequest,

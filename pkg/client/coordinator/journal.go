@@ -111,7 +111,7 @@ func (c *Client) OfferReports(ctx context.Context) error {
 		return nil
 	}
 	_, err := call(ctx, c, service.Settle, &configsyncv1.SettleRequest{Caller: c.journal.caller})
-	if errdefs.ClassOf(err) == errdefs.InvalidArgument { // Release 5 refuses and logs a call without reports.
+	if errdefs.ClassOf(err) == errdefs.InvalidArgument { // Version 0.5.0 refuses and logs a call without reports.
 		c.journal.refusedAt.Store(time.Now().UnixMilli())
 	}
 	return err

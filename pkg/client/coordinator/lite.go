@@ -51,7 +51,7 @@ func (c *Client) SyncLite(ctx context.Context, change *LiteChange) (*LiteResult,
 }
 
 // WatchLite returns the lite topics that other members of an exclusive group have taken from a member. A coordinator
-// of release 5 fails with the class Unimplemented.
+// of version 0.5.0 fails with the class Unimplemented.
 func (c *Client) WatchLite(ctx context.Context, watch *LiteWatch) (*LiteLosses, error) {
 	const longestWait = 20 * time.Second
 	ctx, cancel := c.bounded(ctx, longestWait)
@@ -90,7 +90,7 @@ func (f *fetch) topicOf(r *run) string {
 	return f.req.Topic
 }
 
-// refuseAll gives back what a coordinator of release 4 has leased from the parent topic itself.
+// refuseAll gives back what a coordinator of version 0.4.0 has leased from the parent topic itself.
 func (f *fetch) refuseAll() error {
 	for _, r := range f.lease.GetRuns() {
 		f.giveBack(r, r.GetQueueOffset())

@@ -76,7 +76,7 @@ func (b *brokerConf) translateElected() {
 }
 
 // translateElectedID drops the brokerId of a group that has elected its master, as all of its files may have the same
-// one. It stays where the folder has saved it: release 4 took it from the file.
+// one. It stays where the folder has saved it: version 0.4.0 took it from the file.
 func (b *brokerConf) translateElectedID(place int) {
 	const key = "brokerId"
 	id, _ := strconv.ParseInt(b.byKey[key].Value, 10, 64)

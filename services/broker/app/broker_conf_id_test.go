@@ -14,7 +14,7 @@ func TestAnElectedGroupKeepsTheIDsThatItsFoldersHave(t *testing.T) {
 		place, inFile, saved, want int64
 		warned                     bool
 	}{
-		{0, 0, 0, 0, false}, // the first four are nodes of release 4
+		{0, 0, 0, 0, false}, // the first four are nodes of version 0.4.0
 		{1, 2, 2, 2, true},
 		{2, 1, 1, 1, true},
 		{2, 2, 2, 2, false},

@@ -38,7 +38,7 @@ type fakeStorage struct {
 	queues  map[string]queueEnds // by topic/queue
 	changed chan struct{}
 	lists   int // ListQueues calls
-	// retries answers ListRetries; nil: the storage is of release 3.
+	// retries answers ListRetries; nil: the storage is of version 0.3.0.
 	retries func() (*storagev1.ListRetriesResponse, error)
 
 	// note answers NoteTables. If it is nil, the storage confirms no tables.

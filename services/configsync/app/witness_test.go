@@ -35,7 +35,7 @@ func TestAPairLeavesTheAcksOfCopiesToItsStorage(t *testing.T) {
 	failed := s.receive(coordinator.Request{}, 0, 1).Messages
 	s.is(s.DeadLetter(ctx, "G", "T", failed[0].Handle), coordinator.ErrCopyNotConfirmed)
 
-	// A client of release 3 would ask for a slave, and leave one more copy in the log with each try.
+	// A client of version 0.3.0 would ask for a slave, and leave one more copy in the log with each try.
 	f.bePair(0, true)
 	released := configsyncv1.NewCoordinatorServiceClient(servicetest.Dial(t, s.nodes[0].cfg.Listen))
 	ask := &configsyncv1.PrepareCopyRequest{Handle: failed[1].Handle}

@@ -93,7 +93,7 @@
 //   - If a forced change goes back beyond all points, the new history cannot be restored until it has a point, and
 //     segments that have expired are recorded as a gap.
 //   - The loss of the very last points and tails cannot be noticed, as no later object shows that they existed.
-//   - Release 5 keeps no record of expiry. A segment that the bucket has lost entirely before the upgrade counts as
+//   - Version 0.5.0 keeps no record of expiry. A segment that the bucket has lost entirely before the upgrade counts as
 //     expired, unless a point needs it.
 //
 // The tests play nodes, forced changes, copied folders and an unreliable bucket against these rules (model_test.go),

@@ -17,13 +17,13 @@ type Expired struct {
 	Topics map[int64]map[string]int64
 	// Points is the time of the newest deleted point.
 	Points int64
-	// Unrecorded is zero unless a master of release 5 has written to the archive.
+	// Unrecorded is zero unless a master of version 0.5.0 has written to the archive.
 	Unrecorded Unrecorded
 	// Partial says that a record is cold, so that more may have expired. It is not stored.
 	Partial bool
 }
 
-// Unrecorded describes what masters of release 5 may have deleted, as they keep no record.
+// Unrecorded describes what masters of version 0.5.0 may have deleted, as they keep no record.
 type Unrecorded struct {
 	// Epoch is the number of the last such master's epoch. It has deleted nothing after Time, and no segment that ends
 	// beyond the offset Below.

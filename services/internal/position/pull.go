@@ -188,7 +188,7 @@ func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 	p.origin.lastUsedEpoch, p.absence.certainty = validated, NotAbsent
 	p.origin.fromOtherConn = p.origin.fromOtherConn && p.offered.kind == rewindCorrection
 	p.offered, p.checkState.verdict = offeredOffset{}, Stay
-	if !validated.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
+	if !validated.Known { // at a coordinator of 0.3.0, a reset from before this arrival must not move the consumer
 		p.checkState.knowsResetEpoch = false
 	}
 	p.Invalidate()

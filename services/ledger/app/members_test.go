@@ -300,7 +300,7 @@ func TestTwoOperatorsAtOnce(t *testing.T) {
 	change(admin, ledger.AddMember, all[3+slices.Index(reasons, "MEMBERS_CHANGED")])
 }
 
-// oldRelease answers Status as releases 1 and 2 do: without members.
+// oldRelease answers Status as versions 0.1.0 and 0.2.0 do: without members.
 type oldRelease struct {
 	ledgerv1.UnimplementedLedgerAdminServiceServer
 }

@@ -50,7 +50,7 @@ func (a *app) openArchivedRange() (err error) {
 	return set.Err()
 }
 
-// inferArchivedRange makes the archived range for a folder of release 5. That release gave an archive up by a start
+// inferArchivedRange makes the archived range for a folder of version 0.5.0. That release gave an archive up by a start
 // without archive.url, and from then on removed files that its catalogue did not reach.
 func (a *app) inferArchivedRange() {
 	root := a.cfg.StorePathRootDir

@@ -58,7 +58,7 @@ func (d *deletions) deleted(topic string) (deleted, known bool) {
 	if !asked {
 		a.first = now
 	}
-	// Release 4 records only that a topic has been deleted at some time. Its queues stay where they are.
+	// Version 0.4.0 records only that a topic has been deleted at some time. Its queues stay where they are.
 	a.deleted = len(resp.GetOffsets()) > 0
 	a.known, a.again = a.deleted || len(resp.GetStarts()) == 0, now.Add(min(now.Sub(a.first)/2, maxAskPause))
 	d.answers[topic] = a

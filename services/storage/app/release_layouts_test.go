@@ -28,7 +28,7 @@ func asReleased(c *Config) {
 // The topic Later has a window, and its halves have keys. One was committed. One is open, and a second sender has
 // joined it. One is open after a refused rollback, and so is its correction; the first of these two stays open.
 //
-// From release 5 on, the same sends are a transaction each, and no rollback was refused.
+// From version 0.5.0 on, the same sends are a transaction each, and no rollback was refused.
 func TestReleasedTransactions(t *testing.T) {
 	testmark.Heavy(t)
 	t.Parallel()

@@ -136,7 +136,7 @@ func (ClassicRoutes) EnumDescriptor() ([]byte, []int) {
 
 type DescribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A config sync node is to answer with `listed_reports` in place of `proxies`. Version 0.7.0 and older ones ignore it.
+	// A config sync node is to answer with `listed_reports` in place of `proxies`. An older node ignores it.
 	ByDigest bool `protobuf:"varint,1,opt,name=by_digest,json=byDigest,proto3" json:"by_digest,omitempty"`
 	// The digests of the reports that the caller has from earlier answers.
 	KnownDigests []uint64 `protobuf:"fixed64,2,rep,packed,name=known_digests,json=knownDigests,proto3" json:"known_digests,omitempty"`
@@ -348,7 +348,7 @@ type Node struct {
 	Master bool   `protobuf:"varint,8,opt,name=master,proto3" json:"master,omitempty"`
 	// As in its status.
 	LogId uint64 `protobuf:"fixed64,9,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
-	// Unset: the node is of version 0.4.0 or older.
+	// Unset: the node is too old for lite topics.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
 	// The node is a standby that was started for a drill.
 	Drill         bool `protobuf:"varint,11,opt,name=drill,proto3" json:"drill,omitempty"`
@@ -482,13 +482,13 @@ type Proxy struct {
 	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The limits at which it has slowed or refused clients in the last 15 seconds.
 	Limits []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
-	// Unset: the proxy is of version 0.4.0 or older.
+	// Unset: the proxy is too old for lite topics.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
-	// Its rights.mode; empty: the proxy is of version 0.7.0 or older.
+	// Its rights.mode; empty: the proxy does not report it.
 	RightsMode string `protobuf:"bytes,11,opt,name=rights_mode,json=rightsMode,proto3" json:"rights_mode,omitempty"`
 	// The certificates of the proxy that expire within 30 days.
 	ExpiringCertificates []*ExpiringCertificate `protobuf:"bytes,20,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
-	// Unset: the proxy is of version 0.5.0 or older.
+	// Unset: the proxy does not report it.
 	Classic *ClassicAccess `protobuf:"bytes,22,opt,name=classic,proto3" json:"classic,omitempty"`
 	// The storage in the same process, with its broker group, id, address, peers and role. Unset: the proxy is separate.
 	Node          *Node `protobuf:"bytes,21,opt,name=node,proto3" json:"node,omitempty"`

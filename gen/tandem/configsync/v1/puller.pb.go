@@ -204,7 +204,7 @@ type Puller struct {
 	Subscriptions []*PullerSubscription `protobuf:"bytes,8,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// This connection of the client is for another broker group.
 	Elsewhere bool `protobuf:"varint,9,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
-	// A proxy of version 0.5.0 leaves it unset; each of its connections then counts as a process.
+	// If a proxy leaves it unset, each of its connections counts as a process.
 	Heartbeats    *PullerHeartbeats `protobuf:"bytes,10,opt,name=heartbeats,proto3" json:"heartbeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

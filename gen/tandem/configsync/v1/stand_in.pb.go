@@ -33,7 +33,7 @@ type StandIn struct {
 	Linked bool `protobuf:"varint,4,opt,name=linked,proto3" json:"linked,omitempty"`
 	// Unset: no consumer has called yet.
 	Since *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
-	// When a master took the last snapshot of messages in flight that this slave has got. Unset: it is of version 0.4.0.
+	// When a master took the last snapshot of messages in flight that this slave has got. Unset: it does not say.
 	CurrentAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=current_at,json=currentAt,proto3" json:"current_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

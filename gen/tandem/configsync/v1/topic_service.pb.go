@@ -837,7 +837,7 @@ type DeleteTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Version of the table without the topic.
 	TableVersion *DataVersion `protobuf:"bytes,1,opt,name=table_version,json=tableVersion,proto3" json:"table_version,omitempty"`
-	// The node has obeyed `drop_backlog`. A node of version 0.6.0 or older ignores that field.
+	// The node has obeyed `drop_backlog`. An older node ignores that field.
 	BacklogDropped bool `protobuf:"varint,2,opt,name=backlog_dropped,json=backlogDropped,proto3" json:"backlog_dropped,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -537,7 +537,7 @@ type StatusResponse struct {
 	MembersIndex int64     `protobuf:"varint,35,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	// This node's key: see Envelope.
 	Key uint64 `protobuf:"fixed64,36,opt,name=key,proto3" json:"key,omitempty"`
-	// The id of its group, and whether that is settled: see Envelope. 0: none yet. Unset: the node runs one of releases 1 to 3.
+	// The id of its group, and whether that is settled: see Envelope. 0: none yet. Unset: the node is too old for ids.
 	GroupId        *uint64 `protobuf:"fixed64,37,opt,name=group_id,json=groupId,proto3,oneof" json:"group_id,omitempty"`
 	GroupIdSettled bool    `protobuf:"varint,38,opt,name=group_id_settled,json=groupIdSettled,proto3" json:"group_id_settled,omitempty"`
 	// Of an empty node: a node that `peers` does not name, and that has lately addressed this one as a member of its group.

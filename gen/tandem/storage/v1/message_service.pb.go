@@ -755,7 +755,7 @@ type PutBatchRequest struct {
 	Acks        *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	Timeout     *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	EarlyHeader bool                 `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
-	// In place of `messages`, for a batch that is too long or too large as a list. Version 0.4.0 does not know it.
+	// In place of `messages`, for a batch that is too long or too large as a list. An older node does not know it.
 	Packed        *PackedMessages `protobuf:"bytes,5,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1085,7 +1085,7 @@ type PutStreamResponse struct {
 	Closing bool `protobuf:"varint,6,opt,name=closing,proto3" json:"closing,omitempty"`
 	// As slave_timeout, for the flush; unset: puts do not wait for it.
 	FlushTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
-	// Of a shared stream, in the first answer: a message may stand for a batch. Version 0.4.0 does not say so.
+	// Of a shared stream, in the first answer: a message may stand for a batch.
 	TakesBatches  bool `protobuf:"varint,8,opt,name=takes_batches,json=takesBatches,proto3" json:"takes_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1951,7 +1951,7 @@ type ListQueuesRequest struct {
 	LiteParent string `protobuf:"bytes,6,opt,name=lite_parent,json=liteParent,proto3" json:"lite_parent,omitempty"`
 	// With lite_parent: only queues whose last message was stored before this time, milliseconds since 1970; 0: all.
 	StoredBefore int64 `protobuf:"varint,7,opt,name=stored_before,json=storedBefore,proto3" json:"stored_before,omitempty"`
-	// With a topic: only this queue. Version 0.7.0 and older ones list all queues of the topic.
+	// With a topic: only this queue. An older node lists all queues of the topic.
 	QueueId       *int32 `protobuf:"varint,8,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -154,7 +154,7 @@ func (LinkState) EnumDescriptor() ([]byte, []int) {
 type Bottleneck int32
 
 const (
-	// Nothing is far behind, or the node is of version 0.8.0 or older.
+	// Nothing is far behind, or the node does not report it.
 	Bottleneck_BOTTLENECK_UNSPECIFIED Bottleneck = 0
 	// The slaves are behind: the link to them is full, or they are slow.
 	Bottleneck_BOTTLENECK_SLAVES Bottleneck = 1
@@ -869,7 +869,7 @@ type StatusResponse struct {
 	Remedy     string      `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	Watermarks *Watermarks `protobuf:"bytes,8,opt,name=watermarks,proto3" json:"watermarks,omitempty"`
 	Epochs     []*Epoch    `protobuf:"bytes,9,rep,name=epochs,proto3" json:"epochs,omitempty"`
-	// Identifies the list of epochs; 0: the request had no `known_epochs_digest`, or the node is of version 0.7.0 or older.
+	// Identifies the list of epochs; 0: the request had no `known_epochs_digest`, or the node makes no digest.
 	EpochsDigest  uint64         `protobuf:"fixed64,92,opt,name=epochs_digest,json=epochsDigest,proto3" json:"epochs_digest,omitempty"`
 	PromisedEpoch int64          `protobuf:"varint,10,opt,name=promised_epoch,json=promisedEpoch,proto3" json:"promised_epoch,omitempty"`
 	Whole         bool           `protobuf:"varint,11,opt,name=whole,proto3" json:"whole,omitempty"`
@@ -927,11 +927,11 @@ type StatusResponse struct {
 	LogId uint64 `protobuf:"fixed64,40,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	// The pairs for which this process is the witness, by broker name.
 	WitnessedPairs []*WitnessedPair `protobuf:"bytes,41,rep,name=witnessed_pairs,json=witnessedPairs,proto3" json:"witnessed_pairs,omitempty"`
-	// Unset: the node is of version 0.3.0 or older, and stores every repeat.
+	// Unset: the node cannot deduplicate, and stores every repeat.
 	Dedup *DedupStatus `protobuf:"bytes,42,opt,name=dedup,proto3" json:"dedup,omitempty"`
 	// Unset: no config sync node is known to have led, or the version does not say.
 	TablesNote *TablesNote `protobuf:"bytes,45,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
-	// The storage has ha.failover, and serves ReplicationService.NoteTables. Version 0.5.0 and older ones do not set it.
+	// The storage has ha.failover, and serves ReplicationService.NoteTables.
 	ConfirmsTables bool `protobuf:"varint,81,opt,name=confirms_tables,json=confirmsTables,proto3" json:"confirms_tables,omitempty"`
 	// Unset: the disk will not be full within the hour, or the version does not say.
 	DiskForecast *DiskForecast `protobuf:"bytes,46,opt,name=disk_forecast,json=diskForecast,proto3" json:"disk_forecast,omitempty"`
@@ -939,10 +939,10 @@ type StatusResponse struct {
 	InBroker bool `protobuf:"varint,47,opt,name=in_broker,json=inBroker,proto3" json:"in_broker,omitempty"`
 	// Unset: the node knows of no standby, or its version does not say.
 	Site *SiteStatus `protobuf:"bytes,90,opt,name=site,proto3" json:"site,omitempty"`
-	// Unset: the node has no archive.url, or is of version 0.4.0 or older. It then uploads nothing as a master, and removes
+	// Unset: the node has no archive.url, or is too old to have one. It then uploads nothing as a master, and removes
 	// files of its log whether an archive has them or not.
 	Archive *ArchiveStatus `protobuf:"bytes,48,opt,name=archive,proto3" json:"archive,omitempty"`
-	// Unset: the log is not known to have been archived, or the node is of version 0.5.0 or older.
+	// Unset: the log is not known to have been archived, or the node does not report it.
 	ArchivedPast *ArchivedPast `protobuf:"bytes,70,opt,name=archived_past,json=archivedPast,proto3" json:"archived_past,omitempty"`
 	// Set on a node without archive.url whose log has older messages in an archive. Their consumers wait at this node.
 	PastFailure *ArchiveFailure `protobuf:"bytes,71,opt,name=past_failure,json=pastFailure,proto3" json:"past_failure,omitempty"`

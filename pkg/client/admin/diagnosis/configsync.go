@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// ConfigSyncOf returns what a storage knows of its config sync node; nil: nothing. One of release 2 only says whether
+// ConfigSyncOf returns what a storage knows of its config sync node; nil: nothing. One of 0.2.0 only says whether
 // it follows the topic table.
 func ConfigSyncOf(s *client.NodeStatus) *storagev1.ConfigSyncStatus {
 	table := s.GetTopicTable()

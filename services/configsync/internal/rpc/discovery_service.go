@@ -118,7 +118,7 @@ func (d *Discovery) DescribeOther(
 	return resp, err
 }
 
-// HasOlderProxy reports whether a proxy of release 5 or older may be running.
+// HasOlderProxy reports whether a proxy of version 0.5.0 or older may be running.
 func (d *Discovery) HasOlderProxy() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

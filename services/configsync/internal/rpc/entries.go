@@ -113,7 +113,7 @@ func (s *entryService[C, M]) create(
 	return e, err
 }
 
-// isAutoCreation reports whether a creation may be an automatic one. A proxy of release 5 names no creator, and nothing
+// isAutoCreation reports whether a creation may be an automatic one. A proxy of 0.5.0 names no creator, and nothing
 // else distinguishes its calls from an operator's calls.
 func (s *entryService[C, M]) isAutoCreation(creator configsyncv1.Creator) bool {
 	if creator == configsyncv1.Creator_CREATOR_UNSPECIFIED {

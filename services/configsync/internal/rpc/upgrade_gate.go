@@ -28,7 +28,7 @@ var ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "a no
 
 type nodeDescription = clusterv1.DescribeResponse
 
-// LiteUpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of release 4 or
+// LiteUpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of 0.4.0 or
 // older, and so could not serve them. It does not keep an old program from joining later.
 //
 // When an entry is to become a lite one, the gate asks the storages and config sync nodes that this node knows, the
@@ -165,7 +165,7 @@ func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *nodeDescription) 
 // itself.
 func (s *upgradeSurvey) askIfUpgraded(ctx context.Context, addr string) *nodeDescription {
 	d, err := s.gate.DescribeNode(ctx, addr)
-	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // releases 1 and 2 lack the call
+	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // versions 0.1.0 and 0.2.0 lack the call
 		return nil
 	}
 	upgraded := d.GetNode().GetKnowsLiteTopics()

@@ -13,14 +13,14 @@ import (
 // maxPoint bounds the content of a point after decompression.
 const maxPoint = 1 << 30
 
-// The further entries of [Point.Tables]. Release 5 writes neither of them, and ignores both.
+// The further entries of [Point.Tables]. Version 0.5.0 writes neither of them, and ignores both.
 const (
 	// ProgressTable says what the consumer groups have finished beyond their offsets. It may be missing.
 	ProgressTable = "progress"
 	notesTable    = "notes"
 )
 
-// Notes are what a point says about its master. They are zero in a point of release 5.
+// Notes are what a point says about its master. They are zero in a point of version 0.5.0.
 type Notes struct {
 	// OffsetsTime is a time before the consumer offsets were read.
 	OffsetsTime int64

@@ -18,7 +18,7 @@ import (
 // OriginFile has the [Origin] in a folder that was restored from a backup.
 const OriginFile = "tandem/archive.origin"
 
-// Origin describes the first record of a backup that does not name its parents, as no backup of release 5 does. The
+// Origin describes the first record of a backup that does not name its parents, as no backup of version 0.5.0 does. The
 // log whose archive has that record is the one of which the backup was taken.
 type Origin struct {
 	Offset    int64 `json:"offset"`

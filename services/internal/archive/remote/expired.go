@@ -14,9 +14,9 @@ import (
 )
 
 // Expired returns what expiry has given up. It explains each deletion before the call, so a caller lists its objects
-// first. The result includes what masters of release 5 may have deleted of the history.
+// first. The result includes what masters of version 0.5.0 may have deleted of the history.
 func (a *Archive) Expired(ctx context.Context, h epochs.History) (e archive.Expired, err error) {
-	// The points go first, because a master deletes the points of release 5 only after it has written a record.
+	// The points go first, because a master deletes the points of version 0.5.0 only after it has written a record.
 	points, err := a.newestFirst(ctx, archive.KindPoint)
 	if err != nil {
 		return e, err
@@ -70,7 +70,7 @@ func readOnePerEpoch[T any](
 	return cold, nil
 }
 
-// addUnrecorded allows for the last master of release 5, unless the record already does. Its points have no notes.
+// addUnrecorded allows for the last master of version 0.5.0, unless the record already does. Its points have no notes.
 func (a *Archive) addUnrecorded(
 	ctx context.Context, e *archive.Expired, h epochs.History, points []archive.Name,
 ) error {
@@ -106,8 +106,8 @@ func (a *Archive) addUnrecorded(
 	return err
 }
 
-// notedDefault returns the retention that the newest index notes for the topics without their own. Release 5 writes the
-// default nowhere else. The result is [archive.End] if the index has no such topic.
+// notedDefault returns the retention that the newest index notes for the topics without their own. Version 0.5.0 writes
+// the default nowhere else. The result is [archive.End] if the index has no such topic.
 func (a *Archive) notedDefault(ctx context.Context, indexes []archive.Name, own map[string]int64) (int64, error) {
 	keep := archive.End
 	if len(indexes) == 0 {

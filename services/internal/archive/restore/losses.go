@@ -172,7 +172,7 @@ func (v *verifier) longestRetention(ctx context.Context, h epochs.History) int64
 		return archive.End
 	}
 	point, err := v.archive.ReadPoint(ctx, points[0])
-	if err != nil || point.Notes.Keep == 0 { // Release 5 does not note the default.
+	if err != nil || point.Notes.Keep == 0 { // Version 0.5.0 does not note the default.
 		return archive.End
 	}
 	topics, err := object.ParseTopics(point.Tables[object.TopicsTable])

@@ -44,7 +44,7 @@ type master struct {
 	epoch    epochs.Key
 	accounts []byte
 	began    int64        // the time of the next epoch object
-	notes    object.Notes // zero for a master of release 5
+	notes    object.Notes // zero for a master of version 0.5.0
 }
 
 func newMaster(t *testing.T, b *buckettest.Bucket, broker string, id uint64) *master {

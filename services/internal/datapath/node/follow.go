@@ -94,7 +94,7 @@ func (c consumeClient) followQueuesOverGRPC(
 	}
 }
 
-// watchQueuesOfOldStorage follows a storage of release 5 or earlier, which always reports all queues.
+// watchQueuesOfOldStorage follows a storage of version 0.5.0 or earlier, which always reports all queues.
 func watchQueuesOfOldStorage(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
 	stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
 	if err != nil {

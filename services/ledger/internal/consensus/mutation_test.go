@@ -330,7 +330,7 @@ func buildMutant(t *testing.T, pkg string) string {
 	return mutant
 }
 
-// search plays seeds, beginning with first, until one fails. A fault of release 3 must show as the harm that it did,
+// search plays seeds, beginning with first, until one fails. A fault of 0.3.0 must show as the harm that it did,
 // not as an alarm or a group that stands still.
 func search(t *testing.T, first uint64, mutation string) *simtest.Failure {
 	t.Helper()

@@ -75,7 +75,7 @@ func TestIdentityWithACrashAtEveryStep(t *testing.T) {
 	}
 	closeLog(t, l)
 
-	if err := meta.WriteHard(fsys, root, raft.HardState{Term: 4}); err != nil { // as release 3 does
+	if err := meta.WriteHard(fsys, root, raft.HardState{Term: 4}); err != nil { // as version 0.3.0 does
 		t.Fatal(err)
 	}
 	l, r := open(t, fsys, options())

@@ -51,7 +51,7 @@ const (
 	keysHeader = 36
 	keySize    = 36
 
-	// Release 1 saved each key by itself.
+	// Version 0.1.0 saved each key by itself.
 	singlesMagic = "TDMKEYS1"
 	singleSize   = 32
 )

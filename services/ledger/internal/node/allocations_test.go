@@ -14,7 +14,7 @@ import (
 
 // TestUnsampledAppendAllocatesNothingForTraces counts over all three nodes and the test's own transport.
 func TestUnsampledAppendAllocatesNothingForTraces(t *testing.T) {
-	const withoutTracing = 19 // as measured with the nodes of release 5
+	const withoutTracing = 19 // as measured with the nodes of version 0.5.0
 	for name, tune := range map[string]func(*node.Options){
 		"without a tracer": nil,
 		"with a tracer":    func(o *node.Options) { o.Tracer = new(spantest.Recorder).Provider("").Tracer("") },

@@ -58,7 +58,7 @@ func (p proxiedAccounts) Explain(
 		Name: req.GetAccount(), Action: req.GetAction(), Resource: req.GetResource(), SourceIp: req.GetSourceIp(),
 	})
 	return &configsyncv1.ExplainRightResponse{
-		Account: cmp.Or(resp.GetName(), req.GetAccount(), "you"), // A proxy of release 6 names no account.
+		Account: cmp.Or(resp.GetName(), req.GetAccount(), "you"), // A proxy of version 0.6.0 names no account.
 		Allowed: resp.GetAllowed(), Rule: resp.GetRule(), Explanation: resp.GetExplanation(), Remedy: resp.GetRemedy(),
 	}, err
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // layoutProxy is a proxy whose discovery names the broker group "a", and whose admin API gives it another name. Without
-// a name and a refusal it lacks that API, as a proxy of release 5 does.
+// a name and a refusal it lacks that API, as a proxy of version 0.5.0 does.
 type layoutProxy struct {
 	adminv1.UnimplementedClusterServiceServer
 	clusterv1.UnimplementedDiscoveryServiceServer

@@ -20,7 +20,7 @@ func TestRestoreRefusesAnEmptyName(t *testing.T) {
 	}
 }
 
-// emptyBackup returns a backup as release 5 writes it, whose log begins and ends at an offset.
+// emptyBackup returns a backup as version 0.5.0 writes it, whose log begins and ends at an offset.
 func emptyBackup(t *testing.T, first int) string {
 	t.Helper()
 	var out, sums strings.Builder

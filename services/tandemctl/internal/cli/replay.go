@@ -258,7 +258,7 @@ func (r *replayer) confirm() error {
 // isOutcome reports whether a storage has made the record of a waiting message. The master makes its own.
 func isOutcome(m *client.StoredMessage) bool {
 	const commit = 0x8
-	// A node of release 3 shows the id of a put in that field.
+	// A node of version 0.3.0 shows the id of a put in that field.
 	msg, v := m.GetMessage(), record.View{PreparedTransactionOffset: m.GetPreparedTransactionOffset()}
 	return v.PreparedOffset() != 0 || msg.GetSysFlag()&commit != 0 ||
 		msg.GetTopic() == rocketmq.TopicTransactionOp ||

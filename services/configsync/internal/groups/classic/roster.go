@@ -101,7 +101,7 @@ func (ps *Registry) publishRoster(g *group) {
 }
 
 func (r *proxyStream) enqueueRoster(group string) {
-	if r.proxyID != 0 { // a proxy of release 5 has no use for rosters
+	if r.proxyID != 0 { // a proxy of version 0.5.0 has no use for rosters
 		r.pendingRosters[group] = true
 		r.wakeup.Send()
 	}
@@ -142,7 +142,7 @@ func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
 		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: absence})
 	}
 	count := len(members)
-	// A proxy of release 5 could not tell the next coordinator that such a member has left meanwhile.
+	// A proxy of version 0.5.0 could not tell the next coordinator that such a member has left meanwhile.
 	roster.Members = trimToSize(slices.DeleteFunc(members, func(m *configsyncv1.RosterMember) bool {
 		return m.GetPuller().GetHeartbeats() == nil
 	}))
@@ -197,7 +197,7 @@ func (g *group) pulledTopicsByProxy() (lists [][]*pulledTopic) {
 }
 
 // subscribedTopics returns the topics of consumers as far as their shortened subscriptions name them. A proxy of
-// release 5 reports no others.
+// version 0.5.0 reports no others.
 func subscribedTopics(consumers []*configsyncv1.Puller) (topics []*pulledTopic) {
 	for _, p := range consumers {
 		if n := len(p.GetSubscriptions()); n == 0 || n >= limits.MaxSubscriptions {

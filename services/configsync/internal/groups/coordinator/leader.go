@@ -269,7 +269,7 @@ func (ld *leader) prepareRetryOrDLQ(
 // node may become master: its log could lack the copy while its snapshot has the message as finished.
 //
 // A pair with a witness can change between one and two replicas until the put, so only its storage knows what to wait
-// for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3
+// for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to 0.3.0
 // always name a number, and need the slave.
 func (ld *leader) acksForRetryOrDLQ(ctx context.Context, mayDefault bool) (int32, error) {
 	log, err := ld.opts.Storage.LogState(ctx)

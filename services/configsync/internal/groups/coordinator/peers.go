@@ -180,7 +180,7 @@ func (c *Coordinator) replicateUntilAskedToAct(ctx context.Context) error {
 	return c.replicateSnapshots(ctx)
 }
 
-// replicateSnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
+// replicateSnapshots saves the master's snapshots until ctx ends. A master of version 0.1.0 has none.
 func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 	// After a new snapshot the next fetch follows at once, because a lite subscription may wait for this node.
 	for pause, gotNew := newBackoff(), false; gotNew || pause.Wait(ctx); {

@@ -49,7 +49,7 @@ func (c *Coordinator) GetSavedSnapshot(
 	return resp, nil
 }
 
-// peerSavedVersion asks a peer which snapshot it has saved. A peer of release 5 cannot say, so the fetches count in its
+// peerSavedVersion asks a peer which snapshot it has saved. A peer of 0.5.0 cannot say, so the fetches count in its
 // place.
 func (c *Coordinator) peerSavedVersion(ctx context.Context, peer string, _ int64) (replica.Version, error) {
 	conn, err := c.opts.Dial(peer)

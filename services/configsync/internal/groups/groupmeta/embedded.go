@@ -16,10 +16,10 @@ const (
 	otherSiteLostAtKey, untimedPrefix                     = "#site", "#untimed "
 	// resetPrefix precedes the client id in the key of a followed reset. The reset's id is stored as the truncation id.
 	resetPrefix = "#reset "
-	// rangesPrefix begins the name of a pseudo lite group, which encodes the delivered ranges. Release 5 drops that group
-	// as it has no members. That is right, because release 5 would not keep the ranges up to date.
+	// rangesPrefix begins the name of a pseudo lite group, which encodes the delivered ranges. Version 0.5.0 drops that
+	// group as it has no members. That is right, because version 0.5.0 would not keep the ranges up to date.
 	rangesPrefix = "#"
-	// activitiesPrefix does the same for the activities, which release 8 drops. No group's name begins with it either.
+	// activitiesPrefix does the same for the activities, which 0.8.0 drops. No group's name begins with it either.
 	activitiesPrefix = "!"
 )
 

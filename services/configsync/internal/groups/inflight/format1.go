@@ -9,7 +9,7 @@ import (
 // members, so it cannot tell how long a renewed or ordered lease lasts.
 const graceOnly = 4
 
-// AppendFormat1 appends the state of q for a node of release 2.
+// AppendFormat1 appends the state of q for a node of version 0.2.0.
 func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 	b = appendNumbers(b, int64(q.resetEpoch), q.next, packBits(q.ordered), int64(len(q.openEntries)))
 	var from int64
@@ -31,7 +31,7 @@ func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 	return b
 }
 
-// ReadFormat1 reads a queue that release 2 wrote. Finish and RebaseToNow have nothing to add to it.
+// ReadFormat1 reads a queue that version 0.2.0 wrote. Finish and RebaseToNow have nothing to add to it.
 func (r *Reader) ReadFormat1() Queue {
 	q := Queue{}
 	r.readHeader(&q)

@@ -87,7 +87,7 @@ func (m *Member) forgetLostTopic(name string) {
 }
 
 // TakeLostTopics returns the losses for the answer to one of the member's own calls. Each is returned once. A proxy of
-// release 5 has no watch, and learns of losses only in this way.
+// version 0.5.0 has no watch, and learns of losses only in this way.
 func (m *Member) TakeLostTopics() (names []string) {
 	names, m.unreportedLosses = m.unreportedLosses, nil
 	return names

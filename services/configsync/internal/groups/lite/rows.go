@@ -9,8 +9,8 @@ import (
 
 // Snapshots keep the subscriptions as a log of rows. ../snapshot/FORMAT.md has their bytes.
 
-// rowKind is the kind of a row. Each row also has a text. Release 5 reads all these kinds, and would reject a snapshot
-// with any further kind.
+// rowKind is the kind of a row. Each row also has a text. Version 0.5.0 reads all these kinds, and would reject a
+// snapshot with any further kind.
 type rowKind byte
 
 const (
@@ -32,7 +32,7 @@ func appendRow(b []byte, kind rowKind, text string) []byte {
 // AppendOpaqueRow appends a text that is not about lite topics. It must not be a valid name of a group.
 func AppendOpaqueRow(b []byte, text string) []byte { return appendRow(b, rowGroup, text) }
 
-// encodeTrustedCopy begins with a zero, which says that the member's unsubscriptions wait for a snapshot. Release 5
+// encodeTrustedCopy begins with a zero, which says that the member's unsubscriptions wait for a snapshot. Version 0.5.0
 // reads the same number, but never writes that zero.
 func encodeTrustedCopy(trusted uint64) string { return "0" + strconv.FormatUint(trusted, 16) }
 

@@ -17,7 +17,7 @@ import (
 // magic begins every snapshot. The next byte is the format.
 const magic = "TDIF"
 
-// Format is the format that this release writes. The releases 2, 3 and 4 write the formats 1, 2 and 3.
+// Format is the format that this release writes. The versions 0.2.0, 0.3.0 and 0.4.0 write the formats 1, 2 and 3.
 const Format = 4
 
 // InternalOffsetsFormat is the format of the first release that knows internal offsets.

@@ -119,7 +119,7 @@ func (m *Manager) mergePeerTables(
 
 // isReplacedPeer reports whether a peer is one of the nodes that this node has replaced as a standby which they
 // do not list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that
-// release 5 has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
+// version 0.5.0 has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isReplacedPeer(a syncer.PeerStatus, r storageclient.Role) bool {
 	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.HistoryIfMaster) > 0
 	return omitsThisNode && !r.HasFailover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)

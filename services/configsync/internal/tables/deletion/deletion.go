@@ -153,7 +153,7 @@ func (m *Deleter) AreOffsetsOfDeletedTopic(topic string, offsets *entry.Offsets)
 		return false
 	}
 	marker := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletionKey(topic))
-	if !marker.HasAnyOffset() && !m.IsTopicDeleted(topic) { // release 4 sets only the first of these markers
+	if !marker.HasAnyOffset() && !m.IsTopicDeleted(topic) { // version 0.4.0 sets only the first of these markers
 		return false
 	}
 	if offsets == nil {

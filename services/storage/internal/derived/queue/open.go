@@ -190,7 +190,7 @@ func (q *Queue) cacheEnds() (err error) {
 }
 
 // usesLight reports whether there is any sign of light queues. Without one an update does not read the log again, and
-// the summary stays one that release 1 can read. s.writing is held, or Open runs.
+// the summary stays one that version 0.1.0 can read. s.writing is held, or Open runs.
 func (s *Set) usesLight() bool {
 	for topic := range s.topics {
 		if IsLight(topic) {

@@ -39,7 +39,7 @@ func (r Record) Ticket() Ticket {
 }
 
 // Handle returns the text by which a client names the message: a transaction id, or a recall handle. The key in it
-// leaves the serial out, so that a master of release 4, which knows no serials, finds the transaction too.
+// leaves the serial out, so that a master of version 0.4.0, which knows no serials, finds the transaction too.
 func (t Ticket) Handle() string {
 	third := uint64(t.Due)
 	if t.serial != 0 {

@@ -26,7 +26,7 @@ func SetSerial(half *record.Draft) {
 	}
 }
 
-// serialOf returns the serial of a record; 0 for a half message of RocketMQ, or of release 4 or older.
+// serialOf returns the serial of a record; 0 for a half message of RocketMQ, or of version 0.4.0 or older.
 func serialOf(v *record.View) uint64 {
 	text, ok := v.Property(rocketmq.PropertySerial)
 	if !ok {

@@ -12,9 +12,9 @@ import (
 
 const (
 	snapshotMagic = 0x54574933 // "TWI3"
-	// magicWithoutOutcomes marks snapshots of release 4, whose pages lack the outcomes.
+	// magicWithoutOutcomes marks snapshots of version 0.4.0, whose pages lack the outcomes.
 	magicWithoutOutcomes = 0x54574932 // "TWI2"
-	// magicWithoutGroups marks snapshots of releases 2 and 3, which also lack the retries of consumer groups.
+	// magicWithoutGroups marks snapshots of versions 0.2.0 and 0.3.0, which also lack the retries of consumer groups.
 	magicWithoutGroups = 0x54574931 // "TWI1"
 )
 

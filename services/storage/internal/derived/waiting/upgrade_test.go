@@ -69,7 +69,7 @@ func TestASnapshotOfRelease4ThatCoversSerialsIsBuiltAgain(t *testing.T) {
 	w.verify()
 }
 
-// A master of release 4 computes the key without the serial, and ignores the third number of a transaction id.
+// A master of version 0.4.0 computes the key without the serial, and ignores the third number of a transaction id.
 func TestATransactionIDHasTheKeyOfRelease4(t *testing.T) {
 	t.Parallel()
 	const key, serial = 0x0102030405060708, 0xffff

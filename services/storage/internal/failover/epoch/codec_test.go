@@ -61,7 +61,7 @@ func TestFormatExample(t *testing.T) {
 	}
 }
 
-// TestAWitnessNeedsVersion5: release 3 must refuse the folder of a node that may have confirmed messages alone.
+// TestAWitnessNeedsVersion5: version 0.3.0 must refuse the folder of a node that may have confirmed messages alone.
 func TestAWitnessNeedsVersion5(t *testing.T) {
 	want := golden()
 	want.GroupAcks.WitnessRecordID = 0xf7
@@ -124,7 +124,8 @@ func TestBadLineages(t *testing.T) {
 	}
 }
 
-// TestOlderVersionsAreRead: release 1 wrote the second one, which knew nothing of ha.required; the first one did not name the store.
+// TestOlderVersionsAreRead: 0.1.0 wrote the second one, which knew nothing of ha.required; the first one did not name
+// the store.
 func TestOlderVersionsAreRead(t *testing.T) {
 	text, err := golden().MarshalText()
 	if err != nil {

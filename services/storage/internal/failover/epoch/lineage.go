@@ -119,7 +119,7 @@ func NewLineage(b StartupFacts) Lineage {
 }
 
 // withDefaultAcks assumes that the group uses this node's ha.required if nothing else is known. That happens if the
-// lineage or the upstream is of release 1 or of RocketMQ.
+// lineage or the upstream is of version 0.1.0 or of RocketMQ.
 func (l Lineage) withDefaultAcks(required int) Lineage {
 	if !l.GroupAcks.known() && !l.LacksHistory {
 		l.GroupAcks = RequiredAcks{Min: required, Max: required}

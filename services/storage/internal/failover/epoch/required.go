@@ -9,7 +9,7 @@ import (
 const ReasonRequiredChanged = "REQUIRED_CHANGED"
 
 // RequiredAcks is the range of the values of ha.required that a group uses. Min and Max differ only during a change. It
-// is zero if nothing is known, as on a node of release 1 or on one that has not followed yet.
+// is zero if nothing is known, as on a node of version 0.1.0 or on one that has not followed yet.
 //
 //	raised  1 ─▶ 2    (1, 1)  the master reports Max to all nodes    (1, 2)  all nodes have all that was confirmed by 1     (2, 2)
 //	lowered 2 ─▶ 1    (2, 2)  Max + 1 nodes promise the new master   (1, 2)  no node has a Min above 1 any more             (1, 1)

@@ -117,8 +117,8 @@ func TestTwoCandidatesOfOneNumber(t *testing.T) {
 	})
 }
 
-// old reports whether the node at addr or this one is of release 1. promiseTo, stateFrom and answerFrom leave out what messages did not
-// have then.
+// old reports whether the node at addr or this one is of 0.1.0. promiseTo, stateFrom and answerFrom leave out what
+// messages did not have then.
 func (n *node) old(addr string) bool { return n.release1.Load() || n.c.at(addr).release1.Load() }
 
 func (n *node) promiseTo(addr string, p epoch.PromiseRequest) epoch.PromiseRequest {

@@ -26,7 +26,7 @@ const Dir = "tandem/dedup"
 
 const (
 	format = 2
-	// oldFormat is release 4's. Its hashes are of other identities, so only its list of windows is of use.
+	// oldFormat is version 0.4.0's. Its hashes are of other identities, so only its list of windows is of use.
 	oldFormat = 1
 	// A file is written after so many entries, or so many bytes of the log. A start after a crash reads them again.
 	saveEntries, saveBytes = 1 << 18, 128 << 20

@@ -147,7 +147,7 @@ func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
 			w.Errorf("%d requests for a start", n)
 		}
 		before = w.bucket.Requests()
-		// This has the rest of the count, and a pass of expiry that lists all indexes once, as the point is of release 5.
+		// This has the rest of the count, and a pass of expiry that lists all indexes once, as the point is of 0.5.0.
 		elapse(50 * time.Minute)
 		if n, got := w.bucket.Requests()-before, m.well().GetSizeBytes(); n > 50 || got != w.size() {
 			w.Errorf("%d requests after the start; the size is %d, want %d", n, got, w.size())

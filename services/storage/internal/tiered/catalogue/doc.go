@@ -20,8 +20,9 @@
 //
 // # Limits
 //
-//   - Release 5 has kept no record of expiry. A node that builds its catalogue takes an old segment of such an archive
-//     for an expired one if its index and all its packs are missing, unless its pages for the former address have it.
+//   - Version 0.5.0 has kept no record of expiry. A node that builds its catalogue takes an old segment of such an
+//     archive for an expired one if its index and all its packs are missing, unless its pages for the former address
+//     have it.
 //   - If a queue began again within a gap or an expired segment, and its offsets have passed the earlier ones by the
 //     next message that still exists, the earlier messages count as its own.
 //

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 )
 
-// This file guards the move of an archive that release 5 has written to. That release has kept no record of expiry, so
+// This file guards the move of an archive that 0.5.0 has written to. That release has kept no record of expiry, so
 // in the bucket a segment that is not copied yet looks like an expired one. The pages for the former address tell the
 // two apart.
 
