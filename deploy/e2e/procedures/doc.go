@@ -32,8 +32,8 @@
 //
 // Before `roll-back`, this release changes its master and its accounts, and stores a large table of idle consumer
 // groups. Version 0.8.0 must have all of that, and the offset of a waiting consumer group. `roll-back-crash` also has a
-// standby and an archive. It kills all programs at once, while only a journal has the last change, and starts those of
-// 0.8.0, so sends may fail. `roll-back-ledger` kills one member, and stops the other two.
+// standby and an archive. It kills all programs at once, while only a journal has the last change, and starts the
+// programs of 0.8.0, so sends may fail. `roll-back-ledger` kills one member, and stops the other two.
 //
 // The scenes of the last item have ACLs, a standby, a backup, and an archive in a shared directory. One consumer
 // group waits at a message that only the archive has, and must go on exactly there at the end, unless that message

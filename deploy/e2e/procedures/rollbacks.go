@@ -105,7 +105,7 @@ func createLateGroup(ctx context.Context, s *site) {
 	must.Get(s.tandemctl(ctx, "group create "+lateGroup))
 }
 
-// crashIntoUnpackedRelease kills all programs, and starts those of the unpacked release on their data.
+// crashIntoUnpackedRelease kills all programs, and starts the unpacked release on their data.
 func crashIntoUnpackedRelease(ctx context.Context, s *site) {
 	units, nodes := s.started(), s.nodes()
 	for _, u := range slices.Backward(units) {

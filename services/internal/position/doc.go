@@ -261,6 +261,6 @@
 // The tests play a model of each kind of consumer against both halves, in random orders of events and within these
 // limits (model_test.go).
 //
-// What this package does not do: it has no clock, lock or connection, and saves nothing. The proxy's package classic
+// What this package does not do: it has no clock, lock or connection, and saves nothing. The proxy's package pulls
 // and the coordinator's position.go call it; the package groupmeta keeps what the coordinator remembers.
 package position

@@ -47,7 +47,7 @@ func (c *Conn) QueueFrame(header *frame.Command, body []byte) (mustWrite bool) {
 	return c.queueFrameLocked(header, body)
 }
 
-// QueueEncoded queues a frame that appendFrame encodes, under the connection's lock. size is about that of the frame.
+// QueueEncoded queues a frame that appendFrame encodes, under the connection's lock. size is about the frame's size.
 func (c *Conn) QueueEncoded(size int, appendFrame func(to []byte) []byte) (mustWrite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
