@@ -160,3 +160,24 @@ func TestAReadOverAThinLinkOutlastsTheWaitOfItsReceive(t *testing.T) {
 		s.readOverThinLink(proxy, size, []func(time.Time) int{func(time.Time) int { return size * len(c.receive(wait)) }})
 	}, func(o *world.Options) { o.LargeMessages, o.SyncFlush = true, false })
 }
+
+// The link is so full for a moment that the answers to the leases take 1.5 s. If the proxy gave those calls up, the
+// messages would be hidden for 10 s.
+func TestALateLeaseHidesNoMessage(t *testing.T) {
+	onStage(t, "mutual", world.Services, func(s *stage) {
+		proxy := s.world.Proxies[0]
+		s.addTopic("orders", "NORMAL", 1)
+		c := s.grpcCallerAt(proxy, "orders", "readers")
+		producer := s.grpcCallerAt(s.world.Proxies[1], "orders", "senders")
+		for range 4 { // The proxy learns the consumer group and its start at each broker group.
+			producer.sendBatch(1, 100, nil)
+			c.receive(0)
+		}
+		producer.sendBatch(1, 100, nil)
+		s.moveApart(simnet.Path{RoundTrip: 1500 * time.Millisecond}, proxy)
+		time.AfterFunc(time.Second, func() { s.moveApart(simnet.Path{}, proxy) })
+		if got := len(c.receive(8 * time.Second)); got != 1 {
+			s.t.Errorf("the receive has got %d messages, want 1", got)
+		}
+	})
+}

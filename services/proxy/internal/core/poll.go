@@ -18,6 +18,10 @@ const headStart = 100 * time.Millisecond
 // pollReadTimeout is the time for reading what a poll has leased. A large message needs it on a thin link.
 const pollReadTimeout = 5 * time.Second
 
+// lateLeaseTimeout is how long a lease goes on that its receive no longer waits for. Its answer can queue behind
+// messages on a full link, and what it has leased can be given back only when the answer has come.
+const lateLeaseTimeout = 5 * time.Second
+
 // pollAll returns the first batch that the broker groups have at once. They lease side by side but read in turn.
 func (r *receive) pollAll(ctx context.Context, t *turns, brokers []*route.Broker) (_ Batch, found bool) {
 	ctx, endReads := context.WithCancel(ctx)
@@ -26,8 +30,16 @@ func (r *receive) pollAll(ctx context.Context, t *turns, brokers []*route.Broker
 	return t.firstBatch(ctx, brokers, func(ctx context.Context, b *route.Broker) (Batch, error) {
 		var passTurn func()
 		var began time.Time
+		late := time.AfterFunc(pollTimeout, func() {
+			b.RecordReceiveFailure()
+			if len(turn) == 0 { // No other broker group is reading.
+				endReads()
+			}
+		})
+		defer late.Stop()
 		poll := *r
 		poll.request.BeginRead = func() (context.Context, context.CancelFunc) {
+			late.Stop()
 			if passTurn == nil {
 				passTurn = turn.await(ctx)
 			}
@@ -36,10 +48,14 @@ func (r *receive) pollAll(ctx context.Context, t *turns, brokers []*route.Broker
 			if deadline, ok := ctx.Deadline(); ok {
 				limit = min(limit, time.Until(deadline)*3/4)
 			}
-			return context.WithTimeout(ctx, limit)
+			read, cancel := context.WithTimeout(ctx, limit)
+			return read, func() {
+				cancel()
+				late.Reset(pollTimeout) // If no message has matched the filter, another lease follows.
+			}
 		}
 		// The lease does not end with ctx, as a cancelled lease could hide messages for 10 s.
-		lease, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
+		lease, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateLeaseTimeout)
 		defer cancel()
 		batch, err := poll.at(lease, b, 0)
 		if passTurn != nil && err != nil {
