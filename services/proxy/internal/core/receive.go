@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// pollTimeout bounds a lease without a wait at one of several broker groups.
+	// pollTimeout is how long a receive waits for a lease without a wait at one of several broker groups.
 	pollTimeout = time.Second
 	// answerTime is what a wait at several leaves of its deadline.
 	answerTime = 300 * time.Millisecond
@@ -90,7 +90,7 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	}
 	end := time.Now().Add(wait)
 	brokers := r.sources(named)
-	if len(r.topic.QueueDatas) == 1 || terms.Renew || !brokers[0].CanServeReceives() {
+	if len(r.topic.QueueDatas) == 1 || terms.Renew || !brokers[0].AnswersReceives() {
 		return r.at(ctx, brokers[0], wait)
 	}
 	turns := r.turns()
@@ -116,19 +116,31 @@ func beforeDeadline(ctx context.Context, end time.Time) time.Time {
 	return end
 }
 
-// sources returns the broker groups to receive from, at least one.
-func (r *receive) sources(named string) (brokers []*route.Broker) {
+// sources returns the broker groups to receive from, at least one. A broker group that has lately failed a receive is
+// left out only in favour of another one. On a thin link all of them can fail, and a receive that then waited at one
+// would not see the messages of the others.
+func (r *receive) sources(named string) []*route.Broker {
 	shares := r.topic.QueueDatas
 	first := max(0, slices.IndexFunc(shares, func(s route.QueueData) bool { return s.Name == named }))
+	if r.terms.Renew {
+		return []*route.Broker{shares[first].Broker}
+	}
+	var healthy, failed []*route.Broker
 	for i := range shares {
-		if b := shares[(first+i)%len(shares)].Broker; !r.terms.Renew && b.CanServeReceives() {
-			brokers = append(brokers, b)
+		switch b := shares[(first+i)%len(shares)].Broker; {
+		case b.CanServeReceives():
+			healthy = append(healthy, b)
+		case b.AnswersReceives():
+			failed = append(failed, b)
 		}
 	}
-	if brokers == nil {
-		brokers = append(brokers, shares[first].Broker)
+	switch {
+	case healthy != nil:
+		return healthy
+	case failed != nil:
+		return failed
 	}
-	return brokers
+	return []*route.Broker{shares[first].Broker}
 }
 
 // Outage reports whether a broker group did not answer. One that waits for its archive has answered.

@@ -114,11 +114,15 @@ func (b *Broker) LongOutageEndedAt() time.Time {
 	return *cmp.Or(b.health.longOutageEndedAt.Load(), &time.Time{})
 }
 
-// CanServeReceives reports whether the group answers or has an acting master, and no receive has lately met an outage.
+// AnswersReceives reports whether the group answers or has an acting master.
+func (b *Broker) AnswersReceives() bool {
+	return b.Up() && !b.cluster.SilentWhileOthersAnswer(b) || b.health.hasActingMaster.Load()
+}
+
+// CanServeReceives reports whether the group answers receives, and no receive has lately met an outage.
 func (b *Broker) CanServeReceives() bool {
 	at := b.receiveFailedAt.Load()
-	serves := b.Up() && !b.cluster.SilentWhileOthersAnswer(b) || b.health.hasActingMaster.Load()
-	return serves && (at == nil || time.Since(*at) >= avoidAfterFailure)
+	return b.AnswersReceives() && (at == nil || time.Since(*at) >= avoidAfterFailure)
 }
 
 // RecordReceiveFailure records that a receive has met an outage, so that receives avoid the broker group for a while.
