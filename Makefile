@@ -137,11 +137,12 @@ race: build ## Run the tests with the race detector.
 	  TANDEM_TEST_SKIP=sequential $(GOTEST) -race -short -p 3 -timeout 30m $$pkgs
 
 # With LATE=derived/dispatch, that task wakes up late.
-# Sweeps are left out: pauses only make them long.
+# Sweeps are left out, because pauses only make them long. So are counts of allocations, because the background tasks
+# of the process allocate during each pause.
 .PHONY: delays
 delays: ## Run the service tests with added pauses, to find races.
-	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip CrashPoints \
-	  $(SERVICE_PKGS)
+	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m \
+	  -skip 'CrashPoints|Allocations' $(SERVICE_PKGS)
 
 # Each round is a make race or a make delays, beside a busy process for each core. The logs stay in bin/stress.
 # Variables: MINUTES=60 PKGS=./services/proxy/app
