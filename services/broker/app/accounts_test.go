@@ -96,7 +96,7 @@ func TestAccountsAndRevocationsOutliveTheMaster(t *testing.T) {
 	testmark.Heavy(t)
 	o := newOperator(t)
 	nodes := freeNodes(t, 3)
-	file := write(t, "broker.yaml", "nodes: ["+strings.Join(nodes, ", ")+"]\nstorage: {ha: {failoverTimeout: 1s}}\n")
+	file := write(t, "broker.yaml", "nodes: ["+strings.Join(nodes, ", ")+"]\n")
 	dirs, all := []string{t.TempDir(), t.TempDir(), t.TempDir()}, make([]*child, 3)
 	for i, entry := range nodes {
 		all[i] = o.start(dirs[i], "-config", file, "-node", entry)

@@ -139,8 +139,7 @@ func listeners(t *testing.T, pid int) (n int) {
 func TestGroupOfThreeFromOneFile(t *testing.T) {
 	t.Parallel()
 	nodes := freeNodes(t, 3)
-	file := write(t, "broker.yaml", "nodes: ["+strings.Join(nodes, ", ")+"]\nproxy: {autoCreateTopicEnable: true}\n"+
-		"storage: {ha: {failoverTimeout: 1s}}\n")
+	file := write(t, "broker.yaml", "nodes: ["+strings.Join(nodes, ", ")+"]\nproxy: {autoCreateTopicEnable: true}\n")
 	var all []*child
 	for _, entry := range nodes {
 		all = append(all, start(t, t.TempDir(), "-config", file, "-node", entry))

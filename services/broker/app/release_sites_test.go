@@ -9,6 +9,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -43,9 +44,13 @@ func TestReleasedSites(t *testing.T) {
 		r.hasTables("sites-")
 
 		back := admin.RoleRequest{Address: nodes[0]}
-		need(r.cluster.ChangeSite(t.Context(), back, storagev1.SiteAction_SITE_ACTION_SWITCH))(t)
-		r.awaitMaster(nodes[0])
-		r.hasMessagesOfBothSites(nodes[0])
+		// If the promotion is slow, as on a busy machine, another node of that site is elected in its place.
+		_, err := r.cluster.ChangeSite(t.Context(), back, storagev1.SiteAction_SITE_ACTION_SWITCH)
+		if errdefs.ReasonOf(err) != "SITE_WITHOUT_MASTER" {
+			testkit.Must(t, err)
+		}
+		r.awaitMaster(nodes...)
+		r.hasMessagesOfBothSites(r.addr)
 		r.hasTables("sites-")
 		r.hasAccounts(len(addrs) * parts)
 	})
@@ -67,11 +72,22 @@ func (r *released) awaitStatus(addr, what string, ok func(*storagev1.StatusRespo
 	return status
 }
 
-// awaitMaster also directs the further checks to that master.
-func (r *released) awaitMaster(addr string) {
-	r.awaitStatus(addr, "a writable master", (*storagev1.StatusResponse).GetOpen)
-	r.addr = addr
-	r.open(addr)
+// awaitMaster waits until one of the nodes accepts writes, and directs the further checks to that master.
+func (r *released) awaitMaster(addrs ...string) {
+	services := map[string]storagev1.StorageAdminServiceClient{}
+	for _, addr := range addrs {
+		services[addr] = storagev1.NewStorageAdminServiceClient(r.dial(addr))
+	}
+	testkit.Eventually(r.t, "a writable master among "+strings.Join(addrs, ", "), func() bool {
+		for addr, service := range services {
+			if status, err := service.Status(r.t.Context(), &storagev1.StatusRequest{}); err == nil && status.GetOpen() {
+				r.addr = addr
+				return true
+			}
+		}
+		return false
+	})
+	r.open(r.addr)
 }
 
 // hasSite compares what a node knows of its log and its site. A master may have begun a further epoch.

@@ -64,7 +64,7 @@ func startPair(t *testing.T) (nodes []string, all []*child) {
 	t.Helper()
 	nodes = freeNodes(t, 3)
 	file := write(t, "broker.yaml", "nodes: ["+strings.Join(nodes[:2], ", ")+"]\nwitness: "+nodes[2]+"\n"+
-		"proxy: {autoCreateTopicEnable: true}\nstorage: {ha: {failoverTimeout: 1s}}\n")
+		"proxy: {autoCreateTopicEnable: true}\n")
 	asWitness := []string{"-config", file, "-set", "storage.brokerRole=WITNESS"}
 	witness := start(t, t.TempDir(), asWitness...)
 	for _, entry := range nodes[:2] {
