@@ -134,7 +134,6 @@ func (r *readRig) pullClient() *pullClient {
 	nc, err := net.Dial("tcp", r.cfg.Proxy.Listen)
 	r.must(err)
 	r.Cleanup(func() { _ = nc.Close() })
-	r.must(nc.SetDeadline(time.Now().Add(2 * testkit.Patience)))
 	return &pullClient{readRig: r, nc: nc, in: bufio.NewReader(nc)}
 }
 
@@ -150,8 +149,9 @@ func pullFrameFor(offset int64, messages int) []byte {
 	}}, 0)
 }
 
-// send writes frames.
+// send writes frames, and limits the wait for their answers.
 func (c *pullClient) send(frames []byte) {
+	c.must(c.nc.SetDeadline(time.Now().Add(2 * testkit.Patience)))
 	_, err := c.nc.Write(frames)
 	c.must(err)
 }

@@ -68,6 +68,7 @@ func (c *classicClient) frame(code int32, f fields, body string) []byte {
 
 // begin sends a request, and returns what waits for its answer.
 func (c *classicClient) begin(code int32, f fields, body string) func() reply {
+	c.must(c.nc.SetDeadline(time.Now().Add(time.Minute))) // for each request, because a whole test can take longer
 	_, err := c.nc.Write(c.frame(code, f, body))
 	c.must(err)
 	opaque := c.header.Opaque

@@ -67,7 +67,8 @@ func start(t *testing.T, client *ledger.Client, o Options, changes ...func(*test
 	for _, change := range changes {
 		change(r)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	// The limit is for all the waits of a test, which can submit hundreds of commands in turn.
+	ctx, cancel := context.WithTimeout(t.Context(), 10*testkit.Patience)
 	r.cancel, r.ended = cancel, sync.OnceValue(func() error { return r.Run(ctx) })
 	go r.ended()
 	t.Cleanup(func() {
