@@ -154,7 +154,7 @@ stress: build ## Repeat the service tests in shuffled order under load, and list
 .PHONY: test-portable
 test-portable: ## Test the broker and the storage with the code for macOS.
 	@TANDEM_TEST_SKIP=heavy,linux $(GOTEST) -tags portable -short -p 4 -parallel 4 -timeout 9m \
-	  ./services/broker/... ./services/storage/app ./services/storage/internal/replication/... ./pkg/vfs ./pkg/mappedfile
+	  ./services/broker/... ./services/storage/app ./services/storage/internal/replication/... ./pkg/vfs ./services/internal/mappedfile
 
 .PHONY: soak
 soak: ## Run the timing tests for minutes instead of milliseconds.

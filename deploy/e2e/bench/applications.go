@@ -12,8 +12,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 const (

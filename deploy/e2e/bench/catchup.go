@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // Frames of a stream, bytes.

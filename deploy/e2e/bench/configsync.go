@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // configNode is a config sync service as users run it, and a connection to it.

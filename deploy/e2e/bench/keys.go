@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // keyed is the number of messages, each with a key of its own, that searches choose from.

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/spawn"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // copies is how many nodes another replicated log has, as the ledger beside it.

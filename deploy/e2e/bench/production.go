@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 const (

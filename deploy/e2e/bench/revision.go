@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 const (
 	loadProgram   = "deploy/e2e/bench/load"
-	workerPackage = "pkg/testkit/worker"
+	workerPackage = "deploy/e2e/internal/worker"
 	// Packages that older revisions lack.
 	rightsPackage  = "pkg/grpcx/authz"
 	classicPackage = "services/proxy/internal/classic"

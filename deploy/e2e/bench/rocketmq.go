@@ -12,10 +12,10 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // The versions of RocketMQ: beside Tandem's own client, and with its proxy beside Tandem's.

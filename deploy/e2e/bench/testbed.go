@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/spawn"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // testbed is what a run has: folders, ports, what is running, and the revisions of the product.

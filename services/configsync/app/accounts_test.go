@@ -19,12 +19,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
 
 // keyed are nodes with one cluster key.

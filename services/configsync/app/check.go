@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/process/checkargs"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // CheckCommand returns the command that checks the tables of a stopped node, for a program that offers it by this name.

@@ -13,10 +13,10 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
 
 // checkRights checks the ACL settings, and restricts remoting.listen: RocketMQ's slaves have no identity there but

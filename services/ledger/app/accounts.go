@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"path/filepath"
 
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/checkargs"
+	"github.com/tandemlog/tandem/services/internal/shape"
 	"github.com/tandemlog/tandem/services/ledger/internal/check"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"

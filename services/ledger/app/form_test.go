@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 // TestCheckSaysWhatTheNextStartDoes. A start that is refused changes nothing, not even a time.

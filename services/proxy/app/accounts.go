@@ -4,8 +4,8 @@ import (
 	"net"
 
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 

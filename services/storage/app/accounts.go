@@ -3,7 +3,7 @@ package app
 import (
 	"path/filepath"
 
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
 
 // followAccounts installs the saved accounts, so it comes before the server runs.

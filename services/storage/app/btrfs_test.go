@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 // btrfs is a file system in a file: one that takes a new block for each write, and reads none that is not what was written.

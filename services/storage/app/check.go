@@ -15,10 +15,10 @@ import (
 	"golang.org/x/term"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/checkargs"
+	"github.com/tandemlog/tandem/services/internal/shape"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"

@@ -12,10 +12,10 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/mappedfile"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // at has the node use a folder as it is.

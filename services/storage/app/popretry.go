@@ -7,7 +7,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/services/internal/shape"
 	"github.com/tandemlog/tandem/services/storage/internal/migration/popretry"
 )
 

@@ -19,7 +19,7 @@ import (
 var shown = []string{
 	"services/storage/internal/failover/statefile",
 	"services/storage/internal/failover/mastership", "services/storage/internal/replication", "services/storage/internal/failover/epoch",
-	"services/storage/internal/commitlog", "pkg/vfs", "pkg/mappedfile", "pkg/durable",
+	"services/storage/internal/commitlog", "pkg/vfs", "services/internal/mappedfile", "pkg/durable",
 	"pkg/errdefs", // for the reasons that it names
 }
 

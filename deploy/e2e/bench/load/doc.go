@@ -1,5 +1,5 @@
 // Command load is the client of the benchmarks of puts and appends. deploy/e2e/bench starts it and gives it commands,
-// in the way that pkg/testkit/worker describes. It is also built with the client packages of older revisions, so it
+// in the way that deploy/e2e/internal/worker describes. It is also built with the client packages of older revisions, so it
 // uses nothing of them that version 0.1.0 does not have.
 //
 //	put       messages to a storage: addr, under, body, acks, time, account, secret; plain: by calls, else by a stream

@@ -6,9 +6,9 @@ import (
 	"os"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 func main() {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 var errEnough = errors.New("the tail has read enough")

@@ -1,5 +1,5 @@
 // Command store is one replica of the example's key-value store in a benchmark. deploy/e2e/bench starts it and gives it
-// commands, in the way that pkg/testkit/worker describes.
+// commands, in the way that deploy/e2e/internal/worker describes.
 //
 //	open      the replica: addrs, dir, after (its SnapshotAfter); it answers when it has caught up
 //	load      puts: under, time

@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/deploy/e2e/bench/puts"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client/examples/kv"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/client/ledger/replica"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // A large state has values of this size, which so many callers put.

@@ -16,7 +16,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
 
 // WhoAmI implements RightsService.

@@ -11,10 +11,10 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
 
 // Errors of changes.

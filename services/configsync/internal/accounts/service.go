@@ -13,10 +13,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
 
 // Role is the node's role in its broker group.

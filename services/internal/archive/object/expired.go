@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // EncodeExpired returns the body of the record of expiry. Equal records have equal bodies.

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // NoQueue is the queue of the records that take no queue offset, and of bytes that are no record.

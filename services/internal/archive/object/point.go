@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // maxPoint bounds the content of a point after decompression.

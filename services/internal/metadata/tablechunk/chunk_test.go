@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // notes is a Content whose unknown fields and entries are one text each.

@@ -7,8 +7,8 @@ import (
 	"math"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // Errors.

@@ -3,7 +3,7 @@ package entrylog
 import (
 	"context"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/census"
+	"github.com/tandemlog/tandem/services/internal/census"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 

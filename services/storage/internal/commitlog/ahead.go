@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 const (

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 // Cold reports whether readers have lately needed the disk near an offset. They go on using Fetch and View there, which

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/recovery"
 )
 

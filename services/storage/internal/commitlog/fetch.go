@@ -4,7 +4,7 @@ import (
 	"context"
 	"runtime"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 const (

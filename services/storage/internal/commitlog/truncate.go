@@ -3,9 +3,9 @@ package commitlog
 import (
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/recovery"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"

@@ -1,6 +1,6 @@
 package commitlog
 
-import "github.com/tandemlog/tandem/pkg/mappedfile"
+import "github.com/tandemlog/tandem/services/internal/mappedfile"
 
 func nothing() {}
 

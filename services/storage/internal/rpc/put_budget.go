@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/census"
+	"github.com/tandemlog/tandem/services/internal/census"
 )
 
 // What all PutStreams together should have under way: enough to keep a disk and slaves busy, and little enough that no message waits

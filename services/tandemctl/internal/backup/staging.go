@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // staging is the folder below the target in which the files wait until all of them are checked.

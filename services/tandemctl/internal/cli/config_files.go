@@ -18,8 +18,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // kindFiles are RocketMQ's files, in the order of the tables' numbers.

@@ -1,5 +1,5 @@
 // Command nats is one process of a benchmark of NATS JetStream: a server of three, or the client. deploy/e2e/bench starts it
-// and tells it what to do, in the way that pkg/testkit/worker describes.
+// and tells it what to do, in the way that deploy/e2e/internal/worker describes.
 //
 //	serve      a server: id, dir, listen, routes (all servers' addresses among themselves, its own at the place `id`)
 //	connect    a client: makes a stream of three replicas, and finds its leader among addrs
@@ -22,8 +22,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/bench/peers/peer"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 )
 
 // Command is a worker.Command that fails by the package must.

@@ -1,5 +1,5 @@
 // Command raft is one process of a benchmark of hashicorp/raft with its write-ahead log. deploy/e2e/bench starts three of it
-// and tells them what to do, in the way that pkg/testkit/worker describes.
+// and tells them what to do, in the way that deploy/e2e/internal/worker describes.
 //
 //	open     a node: id, dir, nodes (addresses of all, its own at the place `id`); node 0 becomes the leader
 //	load     under, time: callers in the leader's process
@@ -20,7 +20,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/bench/peers/peer"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 )
 
 const (

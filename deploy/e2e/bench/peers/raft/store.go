@@ -12,7 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/bench/puts"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 )
 
 // command is that of pkg/client/examples/kv.

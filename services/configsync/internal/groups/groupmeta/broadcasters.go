@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/packed"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // encodable is a key or a value of a changeTrackingMap.

@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"strings"
 
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/packed"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 

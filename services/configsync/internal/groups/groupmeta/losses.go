@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"math"
 
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // retentionLoss is what retention has taken from a group in a queue since the last reset.

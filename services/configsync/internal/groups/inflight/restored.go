@@ -1,6 +1,6 @@
 package inflight
 
-import "github.com/tandemlog/tandem/pkg/packed"
+import "github.com/tandemlog/tandem/services/internal/packed"
 
 // AppendForBackup appends what a restored broker group needs of the queue, as ../snapshot/FORMAT.md says. It leaves
 // out the leases, because their receipts do not count in a new log.

@@ -3,8 +3,8 @@ package lite
 import (
 	"strconv"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // Snapshots keep the subscriptions as a log of rows. ../snapshot/FORMAT.md has their bytes.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/packed"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 

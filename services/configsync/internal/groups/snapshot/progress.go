@@ -5,11 +5,11 @@ import (
 	"math"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/packed"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/packed"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sort"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 // BadRecord is a damaged range of the log that a valid record follows.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 // Op is one truncation or reset of a log; offsets in bytes. FORMAT.md has its file.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/human"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/shape"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 

@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 const smallFile = 4096

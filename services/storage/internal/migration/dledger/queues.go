@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/shape"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 

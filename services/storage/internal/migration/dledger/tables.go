@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // vote is the last vote that a member has cast, from its file currterm.

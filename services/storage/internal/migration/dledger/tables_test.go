@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // saveMember saves a member whose last entry is of term 1, with its vote and its offsets, in the folder /id.

@@ -6,11 +6,11 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // FileReport is the result of reading one file.

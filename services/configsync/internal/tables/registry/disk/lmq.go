@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 // LMQOutcome says what becomes of the consumer offsets that a broker with enableLmq has left in its own file.

@@ -10,12 +10,12 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 const backupSuffix = ".bak"

@@ -4,10 +4,10 @@ import (
 	"errors"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // ErrChunk says that the bytes are not a chunk. A chunk of a newer release gives fastjson.ErrShape.

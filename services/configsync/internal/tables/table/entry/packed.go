@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // AppendPacked appends a key and its value in the form of chunks. Two entries have the same bytes exactly if they are

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 func TestXXH64(t *testing.T) {

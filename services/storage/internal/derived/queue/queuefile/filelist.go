@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 // FileRange is a sequence of files without a gap, from byte offset Lo to Hi. It is empty if both are equal.

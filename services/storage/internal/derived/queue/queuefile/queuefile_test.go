@@ -10,10 +10,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 func TestPoolUnderLoad(t *testing.T) {

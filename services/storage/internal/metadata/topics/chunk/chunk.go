@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/packed"
 )
 
 // Errors.

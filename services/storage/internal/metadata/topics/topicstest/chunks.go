@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"strconv"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/packed"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 

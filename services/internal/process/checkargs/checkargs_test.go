@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/service/checkargs"
+	"github.com/tandemlog/tandem/services/internal/process/checkargs"
 )
 
 func TestRead(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/census"
+	"github.com/tandemlog/tandem/services/internal/census"
 )
 
 // TestActive: each one counts once however often it is noted, and a second longer after it has fallen silent.

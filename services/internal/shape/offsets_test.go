@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/shape"
 )
 
 func TestTheProgressOfPopIsFoundInTheFileOfEnableLmq(t *testing.T) {

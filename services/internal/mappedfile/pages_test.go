@@ -4,10 +4,10 @@ import (
 	"io/fs"
 	"testing"
 
-	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
 // TestPages: the pages of stores that come fast are asked for ahead, and those of slow ones are not, as they would go to disk

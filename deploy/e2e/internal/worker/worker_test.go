@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/worker"
 )
 
 // asWorker makes this test's binary a worker.
