@@ -1,8 +1,8 @@
 // Package release holds what the releases gave their users: names that programs, scripts and dashboards depend on, and
 // folders that their binaries wrote.
 //
-// The lists in testdata/releaseN have the names that release N added, and do not change. Tests compare them with what
-// the code has now: more is fine, a line that is gone is an error.
+// The lists in testdata have the names that the manual of the last release shows. Tests compare them with what the
+// code has now: more is fine, a line that is gone is an error.
 //
 //	chart      values of the Helm chart: defaults, types and choices
 //	metrics    names of all metrics that the sources make, also of rare ones; the test is in deploy/e2e/monitoring

@@ -19,10 +19,7 @@ var label = regexp.MustCompile(`[{,](\w+)="`)
 // Some metrics appear only when a background task has begun, so it waits for those that are missing.
 func KeepMetrics(t *testing.T, list string, listeners ...net.Addr) {
 	t.Helper()
-	var released []string
-	for _, r := range all {
-		released = append(released, r.lines(t, list)...)
-	}
+	released := readList(t, list)
 	have := scrape(t, listeners)
 	missing := func(line string) bool { return strings.HasPrefix(line, "metric ") && !slices.Contains(have, line) }
 	poll := time.NewTicker(20 * time.Millisecond)

@@ -18,8 +18,7 @@ import (
 // passed on.
 func TestReasons(t *testing.T) {
 	reason := regexp.MustCompile(`^[A-Z][A-Z0-9]*(_[A-Z0-9]+)*$`)
-	// No service has given these two. Only the fake of config sync did, in place of ENTRY_EXISTS and ENTRY_NOT_FOUND.
-	have := []string{"ALREADY_EXISTS", "NOT_FOUND"}
+	var have []string
 	add := func(e ast.Expr) {
 		if lit, ok := e.(*ast.BasicLit); ok && lit.Kind == token.STRING {
 			if s, err := strconv.Unquote(lit.Value); err == nil && reason.MatchString(s) {

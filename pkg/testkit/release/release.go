@@ -1,9 +1,7 @@
 package release
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,34 +51,31 @@ func Keep(t testing.TB, list, part string, have []string) {
 	if os.Getenv("TANDEM_RECORD_RELEASE") != "" {
 		record(t, list, part, have)
 	}
-	found := false
-	for _, r := range all {
-		for _, line := range r.lines(t, list) {
-			if !strings.HasPrefix(line, part) {
-				continue
-			}
-			found = true
-			if !slices.Contains(have, line) {
-				t.Errorf("release %d (%s) had %q, and its users may depend on it: "+
-					"bring it back as it was, beside what is new", r.Number, r.Commit, line)
-			}
-		}
-	}
-	if !found {
+	promised := withPrefix(readList(t, list), part)
+	if len(promised) == 0 {
 		t.Errorf("the list %s has no line that begins with %q", list, part)
 	}
+	for _, line := range promised {
+		if !slices.Contains(have, line) {
+			t.Errorf("the last release had %q, and its users may depend on it: bring it back as it was, "+
+				"or remove it from the list %s and give the step in UPGRADE.md", line, list)
+		}
+	}
 }
 
-func (r Release) listFile(t testing.TB, list string) string {
-	t.Helper()
-	return filepath.Join(testkit.ModuleRoot(t), "pkg", "testkit", "release", "testdata", r.Name(), list+".txt")
+func withPrefix(lines []string, prefix string) []string {
+	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.HasPrefix(line, prefix) })
 }
 
-// lines returns what the release added to a list.
-func (r Release) lines(t testing.TB, list string) []string {
+func listFile(t testing.TB, list string) string {
 	t.Helper()
-	text, err := os.ReadFile(r.listFile(t, list))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	return filepath.Join(testkit.ModuleRoot(t), "pkg", "testkit", "release", "testdata", list+".txt")
+}
+
+func readList(t testing.TB, list string) []string {
+	t.Helper()
+	text, err := os.ReadFile(listFile(t, list))
+	if err != nil {
 		t.Fatal(err)
 	}
 	return strings.FieldsFunc(string(text), func(c rune) bool { return c == '\n' })
@@ -89,24 +84,15 @@ func (r Release) lines(t testing.TB, list string) []string {
 // recording keeps apart the tests that record parts of one list.
 var recording sync.Mutex
 
-// record adds to the last release's list the lines of have that no release has.
+// record adds to a list the lines of have that begin with part.
 func record(t testing.TB, list, part string, have []string) {
 	t.Helper()
 	recording.Lock()
 	defer recording.Unlock()
-	added := slices.DeleteFunc(slices.Clone(have), func(line string) bool { return !strings.HasPrefix(line, part) })
-	for _, r := range all {
-		known := r.lines(t, list)
-		added = slices.DeleteFunc(added, func(line string) bool { return slices.Contains(known, line) })
-	}
-	if len(added) == 0 {
-		return
-	}
-	last := all[len(all)-1]
-	name, lines := last.listFile(t, list), append(last.lines(t, list), added...)
+	lines := append(readList(t, list), withPrefix(have, part)...)
 	slices.Sort(lines)
 	text := strings.Join(slices.Compact(lines), "\n") + "\n"
-	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644)); err != nil {
+	if err := os.WriteFile(listFile(t, list), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
