@@ -112,17 +112,17 @@ failover-scenes: build ## Test the automatic failover of broker groups, one kind
 
 # Each scene takes 2 to 6 minutes. It needs Java 17, Maven and haproxy.
 # Variables: SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master
-#   SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq
+#   SETUPS=broker,services,broker-balanced,services-balanced,rocketmq
 .PHONY: pauses
 pauses: build ## Measure failed sends and pauses of 36 clients in restarts and faults.
 	@$(call play,pauses,$(call subtests,Pause,$(SCENES)),-parallel 2 $(if $(SETUPS),-setups $(SETUPS)))
 
 # With OMIT=1, each procedure must fail without any one of its needed steps. It needs Java 17, Maven and iproute2.
-# Variables: SCENES=upgrade,add-node RELEASE5=folder RELEASE7=folder RELEASE8=folder
+# Variables: SCENES=upgrade,add-node RELEASE9=folder
 .PHONY: procedures
 procedures: build ## Run the commands of the manual's procedures on machines in namespaces.
 	@$(call play,procedures,$(call subtests,$(if $(filter-out 0,$(OMIT)),Omit,Procedure),$(SCENES)), \
-	  -parallel 3 -release5='$(RELEASE5)' -release7='$(RELEASE7)' -release8='$(RELEASE8)')
+	  -parallel 3 -release9='$(RELEASE9)')
 
 # Members are killed, frozen, cut off and wiped, and meet a full disk and nodes of another group.
 # The scene replicas puts the example's key-value store on such a group, for a quarter of DURATION, up to 150 s.
@@ -131,10 +131,10 @@ procedures: build ## Run the commands of the manual's procedures on machines in 
 torture-ledger: build ## Put ledgers under load and faults, and check their histories.
 	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=faults replicas)),-duration $(DURATION) -seed $(or $(SEED),0),$(may-mount))
 
-# Variables: SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,upgrade6,upgrade7,purge
+# Variables: SCENES=upgrade,purge
 .PHONY: ledger-scenes
 ledger-scenes: build ## Upgrade a ledger under load, and append 20 million entries within 1 GiB.
-	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 upgrade6 upgrade7 purge)))
+	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade purge)))
 
 # LAYOUT=witness plays the scenes faults and rolling on a pair with a witness.
 # Variables: DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n

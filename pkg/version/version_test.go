@@ -46,14 +46,8 @@ func TestThePageOnUpgradesHasEveryNumber(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := []string{"| " + Number + " |"}
-	for _, release := range unnumbered {
-		rows = append(rows, "| "+release.number+" | `"+release.commit[:shortestCommit])
-	}
-	for _, row := range rows {
-		if !strings.Contains(string(page), "\n"+row) {
-			t.Errorf("UPGRADE.md lacks a row that begins with %s", row)
-		}
+	if row := "| " + Number + " |"; !strings.Contains(string(page), "\n"+row) {
+		t.Errorf("UPGRADE.md lacks a row that begins with %s", row)
 	}
 }
 

@@ -1,7 +1,7 @@
 // Command bench measures the product beside other systems, or beside another revision of itself, and prints ratios.
 //
 //	make bench                 beside RocketMQ, NATS and hashicorp/raft
-//	make bench REF=495fd2d     beside that commit
+//	make bench REF=7c387213    beside that commit
 //	make bench ROWS=3,15       some rows
 //	make bench ROUNDS=1        to try something
 //
@@ -142,7 +142,7 @@
 //
 // # TLS and rights
 //
-//	make bench ROWS=production LOADS=single,backlog SECURE=1 REF=388914c0
+//	make bench ROWS=production LOADS=single,backlog SECURE=1 REF=7c387213
 //	make bench ROWS=production LOADS=single,backlog SECURE=1 SERVERS=services,broker
 //
 // With SECURE=1, Tandem's servers of each revision require TLS between all their processes, replication included, and

@@ -36,7 +36,7 @@
 //
 //   - `3`, `5` (three with `ha.required: 1`, five with `2`): all.
 //   - `witness` (a pair, and a process that is only its witness): all but `*-slave`, `flap-all`, `sync-away`,
-//     `sync-preferred`, and those for five nodes or 0.1.0.
+//     `sync-preferred`, and those for five nodes.
 //   - `mutual` (two pairs under load; the first node of each is the witness of the other pair): `kill`, `rolling`.
 //     The other pair may not pause for more than 1 s.
 //
@@ -69,13 +69,9 @@
 //     1 s.
 //   - `sync-preferred`: SIGTERM, then kill -9, of the master while one slave has a config sync node. Changes: 1, to
 //     that slave. Time: 1 s; 6 s.
-//   - `upgrade`: from 0.1.0: the slaves, `promote`, the old master; then a kill. Changes: 1 each for `promote` and
-//     the kill. Time: 1 s; 6 s.
-//   - `mixed`: the master is killed while one node is of 0.1.0. Changes: no election while it is gone. Time: 6 s from
-//     its return.
 //
 // The bounds assume that the nodes get CPU time: eight scenes run side by side, so a busy machine or host breaks
-// them. `make ci` plays shorter scenes on one layout each, without `flap-slave`, `flap-all` and 0.1.0. It checks the
+// them. `make ci` plays shorter scenes on one layout each, without `flap-slave` and `flap-all`. It checks the
 // history as strictly, but allows 20 s more and one more change, as a busy machine stalls processes too: these
 // are the flags -short and -slack 20s.
 //

@@ -31,7 +31,6 @@ type settings struct {
 	configSync  bool
 	syncTimeout time.Duration // ha.configSyncTimeout
 	smallDisk   bool          // n0 has a disk that can be filled
-	release1    string        // the folder of version 0.1.0's binaries, to be run in place of this tree's
 
 	// linked says that the nodes call each other over links that can be disturbed. These hide the death of a process, as
 	// any TCP proxy does.
@@ -105,9 +104,6 @@ func (c *group) wire() {
 		raw := must.Get(c.Link(n.HAAddr))
 		conn := must.Get(c.Dial(n.Addr))
 		c.raw, c.conns, rawPorts = append(c.raw, raw), append(c.conns, conn), append(rawPorts, n.HAAddr)
-		if c.release1 != "" {
-			n.SetForm(cluster.Services, c.release1)
-		}
 		n.Set(cluster.Storage, "haAdvertise="+raw.Addr())
 	}
 	if len(c.Nodes) == 2 { // a raw port has one caller, so no address is rewritten, and TLS can be on
@@ -133,7 +129,7 @@ func (c *group) configure(n *cluster.Node) {
 	switch syncTimeout := fmt.Sprint("ha.configSyncTimeout=", c.syncTimeout); {
 	case c.witness != nil:
 		set("ha.witness="+c.witness.links[[2]int{n.ID, witnessID}].Addr(), syncTimeout)
-	case c.release1 == "" && !c.plain:
+	case !c.plain:
 		set("ha.witness=", "ha.failover=true", syncTimeout)
 	}
 	if c.logSize > 0 {

@@ -22,9 +22,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 )
 
-// release1 is the commit of the first release.
-const release1 = "495fd2d"
-
 var layouts = flag.String("layout", "3,5,witness,mutual", "the layouts that scenes run on")
 
 // cpu bounds the scenes that run side by side, so that their pauses are not waits for the CPU.
@@ -32,9 +29,7 @@ var cpu = semaphore.NewWeighted(8)
 
 // play plays a scene in the subtests FORM/LAYOUT.
 func play(t *testing.T, s scene) {
-	if !s.old { // the compiler of version 0.1.0 would take the CPU from other scenes
-		t.Parallel()
-	}
+	t.Parallel()
 	if s.on == nil {
 		s.on = groups
 	}
@@ -82,11 +77,6 @@ func stage(ctx context.Context, r *rig.Run, s scene, o *outcome) {
 	s.copies, s.flush = s.layout.nodes(), cmp.Or(s.flush, "ASYNC_FLUSH")
 	s.required = s.copies / 2
 	s.syncTimeout = pick(syncTimeout, shortSyncTimeout)
-	if s.old {
-		s.release1 = rig.Release(release1, "storage", "configsync")
-		// A broker's storage takes its topics from config sync, so a group that becomes brokers has that from the start.
-		s.configSync = r.Form != cluster.Services
-	}
 	c := newGroup(ctx, r.Launcher(), s.settings)
 	file := must.Get(os.Create(filepath.Join(r.Root, "faults.log")))
 	t := newTrial(c, o, log.New(io.MultiWriter(file, os.Stdout), r.Name+": ", log.Lmicroseconds|log.Lmsgprefix))

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/rig"
-	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 )
 
 // scene is what happens to one cluster with ha.failover.
@@ -16,7 +15,6 @@ type scene struct {
 	on     []layout     // nil: three and five nodes
 	ci     layout       // with -short; empty: left out
 	layout layout       // of this run of the scene
-	old    bool         // all nodes begin as version 0.1.0
 	// separate says that the scene harms config sync nodes alone, which brokers do not allow.
 	separate bool
 	settings
@@ -129,7 +127,7 @@ func rollingRestart(t *trial) {
 	}
 }
 
-// restart stops a node with SIGTERM and starts it again, with this tree's binaries.
+// restart stops a node with SIGTERM and starts it again.
 func (t *trial) restart(id int) {
 	b := bounds{pause: unnoticed, planned: true}
 	master := id == t.role(0)
@@ -138,11 +136,6 @@ func (t *trial) restart(id int) {
 	}
 	t.step(b, func() {
 		defer t.inflict(stopped, id)()
-		if n := t.Nodes[id]; t.isOld(n) {
-			t.must(faults.Terminate(healTime, n.Processes()...))
-			n.SetForm(t.Form, t.Bin)
-			t.configure(n)
-		}
 		if master {
 			t.awaitSuccessor(id)
 		}
@@ -169,48 +162,4 @@ func changeRequired(t *trial) {
 		}
 		t.replace(replaced, 0, dead)
 	}
-}
-
-// upgradeSlaves restarts the slaves with this tree's binaries and ha.failover, and returns the master.
-func (t *trial) upgradeSlaves() int {
-	t.release1 = ""
-	for _, id := range t.everyone()[:t.copies-1] {
-		t.restart(id)
-	}
-	return t.role(0)
-}
-
-// moveMaster promotes a slave, as an operator does.
-func (t *trial) moveMaster() {
-	t.step(bounds{changes: 1, pause: unnoticed, planned: true}, func() {
-		old := t.role(0)
-		t.must(t.promote(t.ctx, t.role(1)))
-		t.awaitSuccessor(old)
-	})
-}
-
-func upgrade(t *trial) {
-	last := t.upgradeSlaves()
-	t.moveMaster()
-	t.restart(last)
-	t.replace(replaced, 0, dead)
-}
-
-// mixedVersions kills the master while one node is of version 0.1.0: first that node, then another one.
-func mixedVersions(t *trial) {
-	noElection := func() {
-		t.step(bounds{pause: unnoticed, sameEpoch: true}, func() { t.wait(2 * timeout) })
-		t.step(bounds{changes: 1, pause: 3*timeout + replaced}, func() {
-			epoch := t.promised()
-			defer t.inflict(dead, t.role(0))()
-			t.wait(3 * timeout)
-			if t.promised() > epoch {
-				t.bad.Add("a group of mixed versions has begun an election")
-			}
-		})
-	}
-	t.upgradeSlaves()
-	noElection()
-	t.moveMaster()
-	noElection()
 }

@@ -68,10 +68,6 @@ func TestSyncPreferred(t *testing.T) {
 	play(t, scene{ci: three, separate: true, play: syncPreferred})
 }
 
-func TestMixed(t *testing.T) { play(t, scene{old: true, play: mixedVersions}) }
-
-func TestUpgrade(t *testing.T) { play(t, scene{old: true, play: upgrade}) }
-
 func TestFullDisk(t *testing.T) {
 	play(t, scene{on: oneGroup, ci: three, settings: settings{smallDisk: true}, play: func(t *trial) {
 		t.replace(resigned, 0, diskFull)

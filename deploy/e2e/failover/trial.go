@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	"github.com/tandemlog/tandem/deploy/e2e/rig"
-	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -203,12 +200,7 @@ func (t *trial) awaitSuccessor(old int) {
 	t.await("another master", func() bool { return t.role(0) != old })
 }
 
-// isOld reports whether a node is of version 0.1.0.
-func (t *trial) isOld(n *cluster.Node) bool {
-	return filepath.Dir(n.Storage().Bin) != filepath.Clean(t.Bin)
-}
-
-// awaitGroup waits until all nodes follow the master and, unless one is of 0.1.0, the group says that it is ready.
+// awaitGroup waits until all nodes follow the master and the group says that it is ready.
 func (t *trial) awaitGroup() {
 	for _, g := range []*trial{t, t.neighbour} {
 		if g == nil {
@@ -217,7 +209,7 @@ func (t *trial) awaitGroup() {
 		if g.witness != nil { // the master may not know yet what has become of its witness
 			g.await("both nodes in the witness's record", func() bool { return len(g.witnessed()) == 2 })
 		}
-		g.awaitSlaves(!slices.ContainsFunc(g.Nodes, g.isOld))
+		g.awaitSlaves(true)
 	}
 }
 

@@ -37,15 +37,10 @@
 //
 // The other scenes play an operator's tasks, with the default times:
 //
-//	upgrade1, upgrade2  a group of that release is upgraded node by node, and no append fails. A change of members is
-//	                    refused until the last one is; then the group gets an id, and a member is replaced. It needs
-//	                    the Git history
-//	upgrade3, upgrade4  the same from 0.3.0 and 0.4.0, which refuse no change. From 0.4.0 on, a group has an id
-//	upgrade5            the same from version 0.5.0
-//	upgrade6            the same from version 0.6.0
-//	upgrade7            the same from version 0.7.0
-//	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
-//	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
+//	upgrade  a group of version 0.9.0 is upgraded node by node, and then a member is replaced. No append may fail. It
+//	         needs the Git history
+//	purge    -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded and the
+//	         rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //
 // What it does not do: it takes no power away from a disk (the simulations do), and it compares no throughput.
 package ledgerfaults

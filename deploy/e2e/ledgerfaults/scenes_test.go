@@ -41,20 +41,12 @@ func TestIsolateFollower(t *testing.T) {
 	})
 }
 
-func TestUpgrade1(t *testing.T) { playUpgrade(t, "495fd2d", true) }
-func TestUpgrade2(t *testing.T) { playUpgrade(t, "a6b26c9", true) }
-func TestUpgrade3(t *testing.T) { playUpgrade(t, "49120c69", false) }
-func TestUpgrade4(t *testing.T) { playUpgrade(t, "07bc0d2e", false) }
-func TestUpgrade5(t *testing.T) { playUpgrade(t, "aca3a0a5", false) }
-func TestUpgrade6(t *testing.T) { playUpgrade(t, "032b49d9", false) }
-func TestUpgrade7(t *testing.T) { playUpgrade(t, "388914c0", false) }
+func TestUpgrade(t *testing.T) {
+	playTask(t, func(ctx context.Context, s *scene) { s.upgrade(ctx) })
+}
 
 func TestPurge(t *testing.T) {
 	playTask(t, func(ctx context.Context, s *scene) { s.purge(ctx, purgeSize{*purgeEntries, *purgeLimit}) })
-}
-
-func playUpgrade(t *testing.T, commit string, fixedMembers bool) {
-	playTask(t, func(ctx context.Context, s *scene) { s.upgrade(ctx, commit, fixedMembers) })
 }
 
 // playTask plays one of an operator's tasks.

@@ -54,7 +54,7 @@ func (p plan) goal(r row) (promise string, held bool) {
 	sendPause := max(r.Plain.Pause, r.Ordered.Pause)
 	pause, ofSlave := max(sendPause, r.consumerPause()), strings.Contains(r.Step, "slave")
 	switch {
-	case p.Setup == release5 || p.Setup == original:
+	case p.Setup == original:
 	case p.Scene == storageCrash:
 		return "none fails, consumers 2 s", r.Plain.Failed+r.Ordered.Failed == 0 && r.PlainGroups <= 2*time.Second
 	case p.Scene == quickRestart && p.Setup == brokers && r.Family == classicGo: // it waits 30 s for a lost pull
@@ -90,7 +90,7 @@ func report(to *rig.Report, p plan) {
 		}
 	}
 	what := fmt.Sprintf("%s, %s: messages missed or out of order", p.Setup, p.Scene)
-	if p.Setup == release5 || p.Setup == original {
+	if p.Setup == original {
 		to.Note(what, "%d", len(found.Findings))
 	} else {
 		to.None(what, found.Findings)

@@ -58,8 +58,6 @@ func (p plan) test(t *testing.T) {
 		rig.NeedMachines(ctx)
 		p.Bin, p.Dir = r.Bin, filepath.Join(r.Root, "machines")
 		switch {
-		case p.Setup == release5:
-			p.Bin = rig.Release("aca3a0a5", "broker", "tandemctl")
 		case p.Setup == original:
 			p.RocketMQ = rocketmq.Resolve(ctx, r.Root, "5.5.0")
 		case p.balanced():

@@ -14,14 +14,13 @@ import (
 
 const (
 	brokers  = "broker"
-	release5 = "release5" // as brokers
 	original = "rocketmq"
 
 	haproxy     = "/usr/sbin/haproxy"
 	haproxyFile = "deploy/config/haproxy.cfg"
 )
 
-var setups = []string{brokers, "services", "broker-balanced", "services-balanced", release5, original}
+var setups = []string{brokers, "services", "broker-balanced", "services-balanced", original}
 
 func (p plan) balanced() bool { return strings.HasSuffix(p.Setup, "-balanced") }
 

@@ -108,17 +108,16 @@ func (s *site) demandOnSpare(ctx context.Context, wanted []string) {
 }
 
 // restoresEarlierCopies starts a broker on the backup, and on a copy of the archive as of the time of the backup.
-func restoresEarlierCopies(backupFlags string) func(context.Context, *site) {
-	return func(ctx context.Context, s *site) {
-		spare := s.host(spareHost)
-		spare.shell(ctx, "tandemctl restore "+backupFlags+" "+s.host("mq-0").file("broker-a.tar")+` backup
-			broker -set storePathRootDir=backup >backup.log 2>&1 &`, 0)
-		s.demandOnSpare(ctx, s.invoices[archivedInvoices:s.backedUp])
-		spare.shell(ctx, `tandemctl restore --archive "$URL" --time "$TIME" earlier`, 0)
-		spare.shell(ctx, `mkdir objects; cp -R "$URL"/{tandem.archive,DefaultCluster} objects
-			broker -set storePathRootDir=earlier -set archive.url=file://$PWD/objects >earlier.log 2>&1 &`, 0)
-		s.demandOnSpare(ctx, s.invoices[:s.backedUp])
-	}
+func restoresEarlierCopies(ctx context.Context, s *site) {
+	spare := s.host(spareHost)
+	// The backup names its archive, which the spare machine's broker is not given.
+	spare.shell(ctx, "tandemctl restore --skip-older "+s.host("mq-0").file("broker-a.tar")+` backup
+		broker -set storePathRootDir=backup >backup.log 2>&1 &`, 0)
+	s.demandOnSpare(ctx, s.invoices[archivedInvoices:s.backedUp])
+	spare.shell(ctx, `tandemctl restore --archive "$URL" --time "$TIME" earlier`, 0)
+	spare.shell(ctx, `mkdir objects; cp -R "$URL"/{tandem.archive,DefaultCluster} objects
+		broker -set storePathRootDir=earlier -set archive.url=file://$PWD/objects >earlier.log 2>&1 &`, 0)
+	s.demandOnSpare(ctx, s.invoices[:s.backedUp])
 }
 
 // archivedObjects returns the sorted files of the archive. Their names end with their epoch and their checksum.

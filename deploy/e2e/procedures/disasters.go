@@ -75,7 +75,7 @@ func disasterProcedures() (all []procedure) {
 			{name: "two-groups", setup: protected, isIdle: true, task: []section{
 				newSection(zonesPage, servesBothGroups, "Several broker groups").after(addSecondGroup),
 			}},
-			p.upgradeFromRelease5(),
+			p.upgradeWithOldStandby(),
 			p.upgrade(),
 			p.rollBack(),
 			p.rollBackAfterCrash(),

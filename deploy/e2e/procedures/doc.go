@@ -10,17 +10,17 @@
 //     `install-pair`.
 //   - Separate services (deploy/docs/guides/install-services.md): `install-services`, `add-services`,
 //     `remove-services`.
-//   - Upgrade (deploy/docs/UPGRADE.md), from 0.8.0: `upgrade`, `upgrade-pair`, `upgrade-services`, `upgrade-ledger`;
-//     `upgrade-old-settings` begins with local routes and an unlisted standby.
-//   - The same page, from 0.5.0: `upgrade5`, `upgrade5-standby`.
-//   - The same page, back to 0.8.0: `roll-back-pair`, `roll-back-ledger`; `roll-back` and `roll-back-crash`, each also
+//   - Upgrade (deploy/docs/UPGRADE.md), from 0.9.0: `upgrade`, `upgrade-pair`, `upgrade-services`, `upgrade-ledger`;
+//     `upgrade-old-settings` begins with local routes and a standby that lists itself.
+//   - The same page, back to 0.9.0: `roll-back-pair`, `roll-back-ledger`; `roll-back` and `roll-back-crash`, each also
 //     with `-services`.
 //   - Change nodes (deploy/docs/guides/change-cluster.md): `add-node`, `remove-node`, `replace-node`.
 //   - Recover (deploy/docs/guides/recover.md#recover-from-two-lost-nodes): `replace-two-nodes`, `force-last-node`.
 //   - Ledger (deploy/docs/guides/ledger.md): `install-ledger`, `change-ledger`, `recover-ledger`.
 //   - Zones (deploy/docs/guides/zones.md), archive (deploy/docs/guides/archive.md), backup
 //     (deploy/docs/guides/backup.md): `protect`, `switch-sites`, `interrupt-switch`, `lose-site`, `resend`,
-//     `restore`, `restore-pair`, `repair`, `two-groups`, `upgrade-standby`; each also with `-services`.
+//     `restore`, `restore-pair`, `repair`, `two-groups`, `upgrade-standby`, `upgrade-old-standby`; each also with
+//     `-services`.
 //
 // RocketMQ's classic and gRPC clients for Java work meanwhile, with the install guide's address list. Each confirmed
 // message must be consumed, in order in a FIFO topic, and must still be stored at the end. No send may fail, unless
@@ -31,9 +31,9 @@
 // and with their present configuration. The status must report no problem, and the nodes' commit logs must be equal.
 //
 // Before `roll-back`, this release changes its master and its accounts, and stores a large table of idle consumer
-// groups. Version 0.8.0 must have all of that, and the offset of a waiting consumer group. `roll-back-crash` also has a
+// groups. Version 0.9.0 must have all of that, and the offset of a waiting consumer group. `roll-back-crash` also has a
 // standby and an archive. It kills all programs at once, while only a journal has the last change, and starts the
-// programs of 0.8.0, so sends may fail. `roll-back-ledger` kills one member, and stops the other two.
+// programs of 0.9.0, so sends may fail. `roll-back-ledger` kills one member, and stops the other two.
 //
 // The scenes of the last item have ACLs, a standby, a backup, and an archive in a shared directory. One consumer
 // group waits at a message that only the archive has, and must go on exactly there at the end, unless that message
@@ -62,7 +62,8 @@
 //     witness's record; the forced promotion of the snapshot. The witness is a `broker` in both forms.
 //   - `two-groups`: two broker groups move to their standbys, where a new account reads from both; no applications
 //     run.
-//   - `upgrade-standby`: an upgrade from 0.8.0; restores of its archive and its backup; two switches.
+//   - `upgrade-standby`: an upgrade from 0.9.0; restores of its archive and its backup; two switches.
+//   - `upgrade-old-standby`: a standby that lists itself is declared on 0.9.0; the upgrade; two switches.
 //
 // These scenes omit Kubernetes. `make archive` plays buckets.
 //
@@ -92,8 +93,7 @@
 // Each command and each YAML block is a step. TestOmit plays the procedures once for each needed step, without
 // that step and without applications, and they must then fail. It skips the steps that only check something.
 //
-// `make procedures OMIT=1` runs that test. `RELEASE5=folder` and `RELEASE8=folder` name programs of 0.5.0 and 0.8.0
-// that are already built. With `RELEASE7=folder`, the upgrades from 0.8.0 begin with those programs of 0.7.0 instead.
+// `make procedures OMIT=1` runs that test. `RELEASE9=folder` names programs of 0.9.0 that are already built.
 // After a failure, `operator.log` in the procedure's folder has each command and its output.
 // To repeat one trial, name its test, as in `go test ./deploy/e2e/procedures -v -run 'Procedure/add-node$'`.
 //

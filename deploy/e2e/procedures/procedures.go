@@ -32,6 +32,8 @@ type procedure struct {
 type section struct {
 	page     string // below deploy/docs
 	headings []string
+	// release is set if the section is followed with the files of another release than the rest of the task.
+	release string
 	// renumbered repeats a ledger's example for later members: with 1, n1 takes the place of n0, and so on.
 	renumbered int
 	// isSwitch says that the section is a planned switch of sites, whose pause is measured.
@@ -81,7 +83,7 @@ const (
 	docs        = "deploy/docs"
 	upgradePage = "UPGRADE.md"
 
-	routesAreLocal = "each proxy names itself in routes, as in release 5"
+	routesAreLocal = "each proxy names itself in routes"
 	masterCrashes  = "the master crashes"
 )
 
@@ -96,7 +98,6 @@ func brokerProcedures() []procedure {
 	install := newSection("guides/install.md", three, "Install the brokers")
 	add := newSection(changePage, four, "Add a node")
 	return []procedure{
-		upgradeFromRelease5(install),
 		upgradeWithOldSettings(install),
 		upgradeOf("upgrade", install, "Upgrade brokers"),
 		{name: "install", task: []section{install}},
@@ -159,7 +160,7 @@ func ledgerProcedures() []procedure {
 	return []procedure{
 		{name: "install-ledger", isLedger: true, task: []section{install}},
 		{name: "change-ledger", isLedger: true, setup: []section{install}, task: changes},
-		{name: "upgrade-ledger", isLedger: true, from: release8, setup: []section{install}, task: []section{
+		{name: "upgrade-ledger", isLedger: true, from: lastRelease, setup: []section{install}, task: []section{
 			newSection(upgradePage, install.reached, "Upgrade a ledger"), changes[0],
 		}},
 		rollBackLedger(install),

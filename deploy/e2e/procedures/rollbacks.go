@@ -31,7 +31,7 @@ const (
 // rollBackOf follows the sections of an upgrade with the last release's files. No send may fail.
 func rollBackOf(name string, install section, headings ...string) procedure {
 	return procedure{
-		name: name, to: release8, setup: []section{install},
+		name: name, to: lastRelease, setup: []section{install},
 		task: []section{
 			newSection(upgradePage, hasBackup("before-rollback.tar"), "Roll back"),
 			newSection(upgradePage, install.reached, headings...),
@@ -43,7 +43,7 @@ func rollBackOf(name string, install section, headings ...string) procedure {
 func (p protection) rollBack() procedure {
 	p.layout.standby = ""
 	back := rollBackOf("roll-back", p.install, p.upgradeHeading)
-	back.task[0].event = inTurn(addNewSetting, useTables, promote("mq-1"), createLateGroup)
+	back.task[0].event = inTurn(useTables, promote("mq-1"), createLateGroup)
 	back.task[1].reached = inTurn(p.healthy, hasKeptTables)
 	return back
 }
@@ -53,7 +53,7 @@ func (p protection) rollBack() procedure {
 func (p protection) rollBackAfterCrash() procedure {
 	back := rollBackOf("roll-back-crash", p.install)
 	back.setup, back.sendsMayFail = append(back.setup, p.archive, p.standby), nodesAreDown
-	prepare := back.task[0].after(inTurn(addNewSetting, useTables, promote("mq-1")))
+	prepare := back.task[0].after(inTurn(useTables, promote("mq-1")))
 	prepare.reached = inTurn(prepare.reached, createLateGroup, crashIntoUnpackedRelease, p.healthy, hasKeptTables)
 	back.task = []section{prepare, p.archiveDrill()}
 	return back
@@ -62,20 +62,9 @@ func (p protection) rollBackAfterCrash() procedure {
 // rollBackLedger kills the first member, and stops the others as the page says.
 func rollBackLedger(install section) procedure {
 	crash := func(_ context.Context, s *site) { s.host("node0").crash() }
-	return procedure{name: "roll-back-ledger", isLedger: true, to: release8, setup: []section{install}, task: []section{
+	return procedure{name: "roll-back-ledger", isLedger: true, to: lastRelease, setup: []section{install}, task: []section{
 		newSection(upgradePage, install.reached, "Upgrade a ledger").beforeCommand("bin/ledger", crash),
 	}}
-}
-
-// addNewSetting writes the default of a key that the last release refuses, as a copy of the example file has it.
-func addNewSetting(_ context.Context, s *site) {
-	for _, name := range s.nodes() {
-		if s.form == brokerForm {
-			s.host(name).edit(brokerFile, "storage: {maxUnflushedTime: 0s}")
-		} else {
-			s.host(name).edit(storageFile, "maxUnflushedTime: 0s")
-		}
-	}
 }
 
 // useTables changes the accounts, and adds so many idle consumer groups that their table counts as large.

@@ -21,11 +21,7 @@ const outcomeFile = "outcome.json"
 
 var (
 	idle     = flag.Bool("idle", false, "run no applications, which is quicker while a page is being written")
-	prebuilt = map[string]*string{
-		release5: flag.String("release5", "", "folder of the programs of release 5; empty: they are built"),
-		release7: flag.String("release7", "", "folder of the programs of release 7, to upgrade from in place of 8"),
-		release8: flag.String("release8", "", "folder of the programs of release 8; empty: they are built"),
-	}
+	prebuilt = flag.String("release9", "", "folder of the programs of version 0.9.0; empty: they are built")
 )
 
 func TestMain(m *testing.M) {
@@ -76,11 +72,7 @@ func (t trial) test(test *testing.T) {
 	rig.Play(test, func(ctx context.Context, r *rig.Run) {
 		rig.NeedMachines(ctx)
 		p := procedureNamed(t.Procedure)
-		t.From = p.from
-		if t.From == release8 && *prebuilt[release7] != "" {
-			t.From = release7
-		}
-		t.Dir, t.Releases = filepath.Join(r.Root, p.name), unpackReleases(r.Bin, cmp.Or(t.From, p.to))
+		t.Dir, t.Releases = filepath.Join(r.Root, p.name), unpackReleases(r.Bin, cmp.Or(p.from, p.to))
 		if t.WithApplications && !p.isLedger {
 			installed := rig.Shared("clients", func(ctx context.Context, r *rig.Run) trial {
 				return trial{ClientsDir: r.Root, Clients: clients.SteadyJava(ctx, r.Root)}
@@ -101,35 +93,33 @@ func (t trial) test(test *testing.T) {
 	})
 }
 
-// unpackScript lays out a release in the folder $1, with the programs in $2 and the example files in $3 and $4.
+// unpackScript lays out a release in the folder $1, with the programs in $2 and the example files in $3.
 // The files in bin/ only start the programs, because real copies on all machines would take gigabytes of memory.
 const unpackScript = `mkdir -p "$1"/{bin,programs,deploy}
 	for program in broker storage configsync proxy ledger tandemctl; do
 		cp "$2/$program" "$1/programs"
 		printf '#!/bin/sh\nexec %s "$@"\n' "/root/releases/${1##*/}/programs/$program" >"$1/bin/$program"
 	done
-	for config in "${@:3}"; do cp -r "$config" "$1/deploy"; done
+	cp -r "$3" "$1/deploy"
 	chmod -R 755 "$1"; chmod 755 "$1/.."`
 
 // unpackReleases returns a folder with this release, whose programs are in bin, and with an earlier one, if any.
 func unpackReleases(bin, earlier string) string {
 	return rig.Shared("release "+cmp.Or(earlier, thisRelease), func(ctx context.Context, r *rig.Run) string {
 		dir, tree := filepath.Join(r.Root, "releases"), filepath.Join(r.Root, "tree")
-		unpack := func(release, bin string, configs ...string) {
-			command := []string{"bash", "-ec", unpackScript, "unpack", filepath.Join(dir, release), bin}
-			must.Get(cluster.Output(ctx, "", append(command, configs...)...))
+		unpack := func(release, bin, config string) {
+			must.Get(cluster.Output(ctx, "", "bash", "-ec", unpackScript, "unpack", filepath.Join(dir, release), bin, config))
 		}
 		unpack(thisRelease, bin, "deploy/config")
 		if earlier == "" {
 			return dir
 		}
 		var programs []string
-		if *prebuilt[earlier] == "" {
+		if *prebuilt == "" {
 			programs = []string{"broker", "storage", "configsync", "proxy", "ledger", "tandemctl"}
 		}
 		built := must.Get(cluster.BuildCommit(ctx, tree, earlier, programs...))
-		// Version 0.5.0 has no unit files for separate services and ledgers, so those are today's.
-		unpack(earlier, cmp.Or(*prebuilt[earlier], built), "deploy/config", filepath.Join(tree, "deploy/config"))
+		unpack(earlier, cmp.Or(*prebuilt, built), filepath.Join(tree, "deploy/config"))
 		return dir
 	})
 }

@@ -28,6 +28,7 @@ type site struct {
 	hosts   []*host
 	limit   wait.Limit // of each command and each wait
 	release string     // whose files the operator has unpacked
+	target  string     // the release that the setup or the task leads to
 	// hasOmitted says that the operator has come to the step that the trial leaves out.
 	hasOmitted   bool
 	form         string
@@ -185,9 +186,6 @@ func (s *site) order(ctx context.Context, in instruction) []string {
 
 // do carries out one step, and returns its output.
 func (s *site) do(ctx context.Context, h *host, in instruction, text string) (output string) {
-	if s.release == release5 { // The setup follows today's pages with a tandemctl that lacks this flag.
-		text = strings.ReplaceAll(text, " --ignore-standby", "")
-	}
 	switch {
 	case in.edit != "":
 		h.edit(in.edit, text)

@@ -176,9 +176,8 @@ func replaceOutdatedStandby(ctx context.Context, s *site) {
 	s.awaitPorts(ctx)
 }
 
-// addStandbyOfRelease5 sets a standby up as the manual of that release says: it lists the nodes and itself, and the
-// nodes do not list it.
-func addStandbyOfRelease5(ctx context.Context, s *site) {
+// addSelfListedStandby sets up a standby that lists the nodes and itself, while the nodes do not list it.
+func addSelfListedStandby(ctx context.Context, s *site) {
 	h, node := s.host(standbyHost), s.host("mq-1")
 	h.shell(ctx, `useradd --system tandem; install bin/* /usr/local/bin/
 		install -m 644 deploy/config/*.service /etc/systemd/system/
@@ -200,4 +199,5 @@ func addStandbyOfRelease5(ctx context.Context, s *site) {
 	}
 	h.systemctl(ctx, append([]string{"enable", "--now"}, units...))
 	s.awaitPorts(ctx)
+	s.demandEqualLogs(ctx)
 }

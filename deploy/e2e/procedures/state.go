@@ -113,14 +113,6 @@ func (s *site) demandEqualLogs(ctx context.Context) {
 	}
 }
 
-// demandRouteAdvice checks whether the status advises to turn on shared routes.
-func (s *site) demandRouteAdvice(ctx context.Context, wanted bool) {
-	s.eventually(ctx, "the right advice on classic.routes", func(ctx context.Context) {
-		status := must.Get(s.tandemctl(ctx, "status"))
-		must.Hold(strings.Contains(status, "classic.routes") == wanted, "the status is\n%s", status)
-	})
-}
-
 // sendsWork is the state of a group that serves, although it lacks a node.
 func sendsWork(ctx context.Context, s *site) {
 	s.eventually(ctx, "a confirmed send", func(ctx context.Context) {

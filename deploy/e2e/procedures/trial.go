@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// The folders of the unpacked releases have these names. An earlier release is named by its commit.
-	thisRelease, release5, release7, release8 = "this", "aca3a0a5", "388914c0", "96f5b1d2"
+	// The folders of the unpacked releases have these names.
+	thisRelease, lastRelease = "this", rig.LastRelease
 
 	// patience covers a classic client that needs two new routes. A trial without a needed step often fails by a
 	// command that never ends, so such trials have less.
@@ -31,8 +31,6 @@ const greeting = "hello"
 // trial is one play of a procedure. The harness passes it as JSON to an isolated copy of itself.
 type trial struct {
 	Procedure string
-	// From is the earlier release that the setup installs, if any.
-	From string
 	// Omit is the place of the step that is left out, if any.
 	Omit             string
 	Releases, Dir    string
@@ -59,7 +57,7 @@ func procedureNamed(name string) procedure {
 func (t trial) play(ctx context.Context) (o outcome) {
 	syscall.Umask(0o022) // as root has it, so that the user tandem can read what the operator writes
 	p := procedureNamed(t.Procedure)
-	s := &site{trial: t, release: thisRelease, limit: wait.Limit{Patience: t.Patience, Pause: 200 * time.Millisecond}}
+	s := &site{trial: t, target: thisRelease, limit: wait.Limit{Patience: t.Patience, Pause: 200 * time.Millisecond}}
 	s.form = p.form
 	err := must.Try(func() {
 		switch rest := s.setUp(ctx, p); {
@@ -127,18 +125,17 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 		s.playSections(ctx, p.task[0])
 		return p.task[1:]
 	}
-	if s.From != "" {
-		s.release = s.From
-	}
+	s.target = cmp.Or(p.from, thisRelease)
 	// No step of the setup is left out, so a shorter patience would only fail it on a busy machine.
 	s.limit.Patience = patience
 	s.playSections(ctx, p.setup...)
-	s.release, s.limit.Patience = cmp.Or(p.to, thisRelease), s.Patience
+	s.target, s.limit.Patience = cmp.Or(p.to, thisRelease), s.Patience
 	return p.task
 }
 
 func (s *site) playSections(ctx context.Context, sections ...section) {
 	for _, section := range sections {
+		s.release = cmp.Or(section.release, s.target)
 		for _, h := range s.hosts {
 			h.unpack(ctx, s.release)
 		}

@@ -7,12 +7,10 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
-const standbyUpgradeHeading, sharedRoutesHeading = "Upgrade a standby", "Turn on shared routes"
-
 // upgradeOf upgrades what the last release has installed. Its routes are shared, so no send may fail.
 func upgradeOf(name string, install section, headings ...string) procedure {
 	return procedure{
-		name: name, from: release8, setup: []section{install},
+		name: name, from: lastRelease, setup: []section{install},
 		task: []section{
 			newSection(upgradePage, hasBackup("before-upgrade.tar"), "Upgrade"),
 			newSection(upgradePage, install.reached, headings...),
@@ -20,18 +18,23 @@ func upgradeOf(name string, install section, headings ...string) procedure {
 	}
 }
 
-// upgradeWithOldSettings upgrades brokers that still have local routes and a standby which they do not list. It plays
-// the steps that version 0.5.0 makes necessary, without the time for building that release.
+// declareStandby is the step that a standby which lists itself needs before the upgrade.
+func declareStandby(healthy func(context.Context, *site)) section {
+	declare := newSection(upgradePage, inTurn(healthy, knowsStandby), "Declare a standby that lists itself")
+	declare.release = lastRelease
+	return declare
+}
+
+// upgradeWithOldSettings upgrades brokers that still have local routes and a standby which they do not list.
 func upgradeWithOldSettings(install section) procedure {
 	all := brokers(mainSite()...)
 	all.standby = standbyHost
-	install.reached = inTurn(install.reached, keepRoutesLocal, addStandbyOfRelease5, all.check)
+	install.reached = inTurn(install.reached, keepRoutesLocal, addSelfListedStandby)
 	upgrade := upgradeOf("upgrade-old-settings", install, "Upgrade brokers")
 	upgrade.form, upgrade.sendsMayFail = brokerForm, routesAreLocal
 	upgrade.task[1].reached = all.check
-	upgrade.task = append(upgrade.task,
-		newSection(upgradePage, inTurn(all.check, knowsStandby), standbyUpgradeHeading),
-		newSection(upgradePage, all.check, sharedRoutesHeading))
+	upgrade.task = slices.Concat([]section{declareStandby(all.check)}, upgrade.task,
+		[]section{newSection(upgradePage, all.check, "Turn on shared routes")})
 	return upgrade
 }
 
@@ -55,34 +58,19 @@ func knowsStandby(ctx context.Context, s *site) {
 	})
 }
 
-// upgradeFromRelease5 also demands the advice on routes, which only a log of such a release causes.
-func upgradeFromRelease5(install section) procedure {
-	advises := func(wanted bool) func(context.Context, *site) {
-		return func(ctx context.Context, s *site) { s.demandRouteAdvice(ctx, wanted) }
-	}
-	upgrade := upgradeOf("upgrade5", install, "Upgrade brokers")
-	upgrade.from, upgrade.sendsMayFail = release5, routesAreLocal
-	upgrade.task = append(upgrade.task,
-		newSection(upgradePage, inTurn(install.reached, advises(false)), sharedRoutesHeading).after(advises(true)))
-	return upgrade
-}
-
 func (p protection) upgrade() procedure {
 	upgrade := upgradeOf("upgrade-standby", p.install, p.upgradeHeading)
 	upgrade.setup = append(upgrade.setup, p.archive, p.standby, p.backup.after(noteTime))
-	// The backup names its archive, which the spare machine's broker is not given.
-	upgrade.task[1].reached = inTurn(p.healthy, restoresEarlierCopies("--skip-older"))
+	upgrade.task[1].reached = inTurn(p.healthy, restoresEarlierCopies)
 	upgrade.task = slices.Concat(upgrade.task, p.switches(2), []section{p.archiveDrill()})
 	return upgrade
 }
 
-func (p protection) upgradeFromRelease5() procedure {
-	upgrade := upgradeOf("upgrade5-standby", p.install, p.upgradeHeading)
-	upgrade.from, upgrade.sendsMayFail = release5, routesAreLocal
-	upgrade.setup = append(upgrade.setup, p.archive, p.backup.after(inTurn(addStandbyOfRelease5, p.healthy, noteTime)))
+// upgradeWithOldStandby shows that a standby which has listed itself can switch sites afterwards.
+func (p protection) upgradeWithOldStandby() procedure {
+	upgrade := upgradeOf("upgrade-old-standby", p.install, p.upgradeHeading)
+	upgrade.setup = append(upgrade.setup, p.archive, p.backup.after(addSelfListedStandby))
 	upgrade.task[1].reached = p.healthy
-	upgrade.task = slices.Concat(upgrade.task,
-		[]section{newSection(upgradePage, inTurn(p.healthy, restoresEarlierCopies("")), standbyUpgradeHeading)},
-		p.switches(2), []section{p.archiveDrill()})
+	upgrade.task = slices.Concat([]section{declareStandby(p.healthy)}, upgrade.task, p.switches(2))
 	return upgrade
 }

@@ -119,7 +119,7 @@ func (r *run) lanes(g group) func(message, judge.Handling) string {
 	}
 }
 
-// judgeOverlaps is for the scenes in which no coordinator of version 0.2.0 leads.
+// judgeOverlaps demands that no two listeners have worked on one message group at the same time.
 func (r *run) judgeOverlaps() {
 	all := r.history.Overlaps(func(began, running judge.Event) bool {
 		return judge.SameStream(began, running) && !r.floods.Near(began.At, 0, 20*time.Second)

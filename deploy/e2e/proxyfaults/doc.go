@@ -23,14 +23,14 @@
 //	faults   kills, freezes, cuts and restarts, and an operator who resizes topics, resets groups and fills the log
 //	once     answers are dropped and masters killed; the log of a topic with dedup.window has each send once (once.go)
 //	rolling  all processes are restarted in turn under ordered listeners of 0.5 s; nothing may repeat or be refused
-//	upgrade  a group of version 0.2.0 is upgraded node by node, with changes of the master in both directions
+//	upgrade  a group of version 0.9.0 is upgraded node by node, with changes of the master in both directions
 //	secure   such a group is upgraded, gets rights and TLS, a new secret and a new cluster key; no send may fail
 //
 // The scene faults needs a -duration of about 4 minutes for one fault of each kind.
 // With -layout witness, faults and rolling have a pair with a witness in place of three nodes.
 //
 // With -form broker each node is one process, so a fault of one service is one of all three, and the upgrade turns the
-// separate services of version 0.2.0 into brokers.
+// separate services of version 0.9.0 into brokers.
 //
 // # Transactions
 //

@@ -1,7 +1,6 @@
 package proxyfaults
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -14,9 +13,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
-
-// release2 is the commit that the scene upgrade starts from.
-const release2 = "a6b26c9"
 
 // playRolling restarts all processes twice while the ordered group works off a backlog: first each node as a whole
 // while messages are sent, then process by process while the log stands still.
@@ -115,10 +111,9 @@ func (r *run) playUpgrade(ctx context.Context) {
 			must.Do(r.ChangeMaster(ctx, (node+len(r.Nodes)-1)%len(r.Nodes)))
 		}}
 	}
-	copied := step{"node 2 (release 2) copies the snapshots", func() { r.awaitSnapshot(ctx, 2) }}
 	steps := []step{
-		upgradeNode(1), promote(1, "new"), copied, promote(2, "release 2"), upgradeProxy(0),
-		promote(1, "new"), copied, promote(0, "release 2"), upgradeNode(2), upgradeNode(0),
+		upgradeNode(1), promote(1, "new"), promote(2, "old"), upgradeProxy(0),
+		promote(1, "new"), promote(0, "old"), upgradeNode(2), upgradeNode(0),
 	}
 	if r.Form.Of(1) != cluster.Broker {
 		steps = append(steps, upgradeProxy(1))
@@ -132,17 +127,4 @@ func (r *run) playUpgrade(ctx context.Context) {
 	unreadable := r.logged("cannot be read", cluster.ConfigSync)
 	r.None("upgrade: snapshots that a node could not read", unreadable)
 	r.audit(ctx)
-}
-
-// awaitSnapshot waits until a node of version 0.2.0 has saved two further snapshots. It saves none that it cannot read.
-func (r *run) awaitSnapshot(ctx context.Context, node int) {
-	var last []byte
-	changes := -1
-	r.await(ctx, "snapshots at a node of release 2", func() bool {
-		data, _ := os.ReadFile(filepath.Join(r.Nodes[node].Dir, "config/tandem/inflight")) // or none yet
-		if bytes.Contains(data, []byte(simple.Name)) && !bytes.Equal(data, last) {
-			last, changes = data, changes+1
-		}
-		return changes >= 2
-	})
 }

@@ -76,7 +76,7 @@ func (r *run) choose(l *cluster.Launcher) (s script) {
 		r.rate, s.topics = 1, []string{fifo.Topic}
 	case "upgrade", "secure":
 		l.Form = cluster.Services
-		l.Bin = rig.Release(release2, "storage", "configsync", "proxy")
+		l.Bin = rig.Release(rig.LastRelease, "storage", "configsync", "proxy")
 		s.play, r.load.work = r.playUpgrade, 20*time.Millisecond
 		if r.scene == "secure" {
 			s.play, r.load.Env = r.playSecure, credentialsOf(firstSecret)

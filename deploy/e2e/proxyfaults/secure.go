@@ -24,7 +24,7 @@ func credentialsOf(secret string) []string {
 	return []string{"TANDEM_ACCESS_KEY=" + application, "TANDEM_SECRET_KEY=" + secret}
 }
 
-// playSecure takes a group of version 0.2.0 to enforced rights and TLS on all ports, as the manual says.
+// playSecure takes a group of the last release to enforced rights and TLS on all ports, as the manual says.
 func (r *run) playSecure(ctx context.Context) {
 	round := func(rightsMode, tlsMode string) func() {
 		return func() { r.round(ctx, cluster.Security{Rights: rightsMode, TLS: tlsMode}) }
@@ -53,7 +53,7 @@ func (r *run) playSecure(ctx context.Context) {
 }
 
 // round restarts all processes in turn with this tree's programs and these settings: the proxies first, and the master
-// last. A master of version 0.2.0 does not hand over when it is stopped, so another node is promoted before.
+// last.
 func (r *run) round(ctx context.Context, s cluster.Security) {
 	must.Do(r.Secure(s))
 	master := must.Get(r.Ready(ctx))
@@ -69,9 +69,6 @@ func (r *run) round(ctx context.Context, s cluster.Security) {
 	}
 	for i := range r.Nodes {
 		n := r.Nodes[(master+1+i)%len(r.Nodes)]
-		if n.ID == master && s == (cluster.Security{}) {
-			must.Do(r.ChangeMaster(ctx, master))
-		}
 		must.Do(n.Turn(r.Form, r.Bin))
 		r.awaitClients(ctx)
 	}

@@ -183,6 +183,9 @@ func Shared[T any](name string, prepare func(context.Context, *Run) T) T {
 	return must.Get(get())
 }
 
+// LastRelease is the commit of version 0.9.0, which upgrades begin with and ways back lead to.
+const LastRelease = "7c387213"
+
 // Release returns the folder with these programs of an earlier commit. They are built once.
 func Release(commit string, services ...string) string {
 	return Shared(commit+" "+strings.Join(services, " "), func(ctx context.Context, r *Run) string {

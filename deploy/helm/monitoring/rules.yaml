@@ -20,16 +20,12 @@ groups:
           )
           or 0 * group by (namespace, tandem_cluster, tandem_broker) (tandem:node:info{tandem_broker!=""})
 
-      # Left out while the group has a node of version 0.2.0, which does not say whether it leads.
       - record: tandem:group:configsync_leaders
         expr: |
-          (
-            sum by (namespace, tandem_cluster, tandem_broker) (
-              configsync_leading * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
-            )
-            or 0 * group by (namespace, tandem_cluster, tandem_broker) (tandem:node:info{tandem_program=~"configsync|broker"})
+          sum by (namespace, tandem_cluster, tandem_broker) (
+            configsync_leading * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
           )
-          unless on (namespace, tandem_cluster, tandem_broker) tandem:node:info{tandem_program=""}
+          or 0 * group by (namespace, tandem_cluster, tandem_broker) (tandem:node:info{tandem_program=~"configsync|broker"})
 
       - record: tandem:ledger:leaders
         expr: |
@@ -362,7 +358,7 @@ groups:
           summary: "Node {{ $labels.tandem_node }} of {{ $labels.tandem_broker }} does not use the group's archive."
           runbook: >-
             As master it archives nothing, and it removes files that the archive lacks. Give it the archive.url of the
-            other nodes, and restart it. A node of release 4 needs an upgrade first.
+            other nodes, and restart it.
 
       # Config sync and proxies
 
