@@ -9,13 +9,11 @@ import (
 // EarlyHeader is the metadata key that marks a header as sent ahead: every answer has a header, also a refusal.
 const EarlyHeader = "tandem-early"
 
-// OnHeader is an option of a unary call. Arrived is called if the server sends a header with EarlyHeader ahead of the
-// answer. It must not block, and may be called after the caller has given up.
+// OnHeader is an option of a unary call. Arrived is called when the server's header arrives, and so at the latest when
+// the answer begins. It must not block, and may be called after the caller has given up.
 type OnHeader struct {
 	grpc.EmptyCallOption
 	Arrived func()
-	// Any has Arrived called for a header without EarlyHeader too, and so when the answer begins.
-	Any bool
 }
 
 // watchHeader is the interceptor that carries out OnHeader.
@@ -42,8 +40,7 @@ func invokeWatched(
 	if err != nil {
 		return err
 	}
-	header, _ := stream.Header() // RecvMsg returns the error
-	if header[EarlyHeader] != nil || h.Any && header != nil {
+	if header, _ := stream.Header(); header != nil { // RecvMsg returns the error.
 		h.Arrived()
 	}
 	return stream.RecvMsg(reply)

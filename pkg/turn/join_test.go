@@ -36,7 +36,8 @@ func TestAPutJoinsOnlyBehindThePutBeforeIt(t *testing.T) {
 	wantJoin(t, &line[1], 3, 2)
 	line[1].End()
 	wantJoin(t, &line[2], 4, 2)
-	line[2].Try().Appended()
+	line[0].End()
+	line[2].End()
 	wantJoin(t, &line[3], 5, 0)
 }
 

@@ -13,7 +13,7 @@ import (
 
 func pass(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // fake time
 
-// TestPutsAreStoredInTheOrderOfTheirTurns has puts take random ways and times, and fail now and then.
+// TestPutsAreStoredInTheOrderOfTheirTurns has puts take random times, and fail now and then.
 func TestPutsAreStoredInTheOrderOfTheirTurns(t *testing.T) {
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {
@@ -38,6 +38,14 @@ func TestPutsAreStoredInTheOrderOfTheirTurns(t *testing.T) {
 					close(put.done)
 				}
 			}()
+			join := func(turn *Turn, put queued) (joined bool) {
+				mu.Lock()
+				defer mu.Unlock()
+				if _, joined = turn.Join("node", stream, uint64(put.number)+1); joined {
+					stream <- put
+				}
+				return joined
+			}
 			var all sync.WaitGroup
 			for i := range cap(stream) {
 				turn, dice := new(Turn), rand.New(rand.NewPCG(seed, uint64(i)))
@@ -52,15 +60,14 @@ func TestPutsAreStoredInTheOrderOfTheirTurns(t *testing.T) {
 						turn.Repeat()
 						fallthrough
 					case 2:
-						_ = turn.Await(t.Context(), nil)
+						_ = turn.Await(t.Context())
 						pause()
 						store(i)
-						turn.Try().Appended()
 					default:
-						_ = turn.Await(t.Context(), stream)
 						done := make(chan struct{})
-						stream <- queued{i, done}
-						turn.Queued(stream)
+						for !join(turn, queued{i, done}) {
+							_ = turn.AwaitOrMove(t.Context(), stream)
+						}
 						<-done
 					}
 				})
@@ -81,39 +88,31 @@ func TestOnlyAPutOfTheSameQueueWaits(t *testing.T) {
 	lines.Take(Queue{ID: "1"}, &other)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if other.Await(ended, nil) != nil || From(ended).Await(ended, nil) != nil {
+	if other.Await(ended) != nil || (*Turn)(nil).Await(ended) != nil {
 		t.Error("a put waits for one of another queue, or without a turn")
 	}
-	if err := From(With(ended, &second)).Await(ended, nil); !errors.Is(err, context.Canceled) {
+	if err := second.Await(ended); !errors.Is(err, context.Canceled) {
 		t.Errorf("the second put of a queue gets %v", err)
 	}
 }
 
-// Another node may be a new master, where the put before is still to be repeated.
-func TestOnlyAPutToItsNodeFollowsOneInTheLog(t *testing.T) {
-	var lines Lines
-	var first, second Turn
-	lines.Take(Queue{}, &first)
-	lines.Take(Queue{}, &second)
+func TestRefusedPutsFollowEachOtherToANewMaster(t *testing.T) {
+	line := lineOf(2)
+	for i := range line {
+		line[i].Join("old", "broken", uint64(i)+1)
+	}
+	line[0].Repeat()
+	line[1].Repeat()
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	first.To("old")
-	second.To("old")
-	if first.Queued("stream"); second.IsNext() {
-		t.Error("it is next behind a put that is only queued")
-	}
-	first.Try().Appended()
-	for _, way := range []any{nil, "stream", "other stream"} {
-		second.To("new")
-		if err := second.Await(over, way); !errors.Is(err, context.Canceled) || second.IsNext() {
-			t.Errorf("to another node by %v: %v; next: %v", way, err, second.IsNext())
-		}
-		second.To("old")
-		if err := second.Await(over, way); err != nil || !second.IsNext() {
-			t.Errorf("to the same node by %v: %v; next: %v", way, err, second.IsNext())
+	wantJoin(t, &line[0], 1, 0)
+	for _, want := range []error{ErrMoved, context.Canceled} {
+		if err := line[1].AwaitOrMove(over, "broken"); !errors.Is(err, want) {
+			t.Errorf("at the old node: %v, want %v", err, want)
 		}
 	}
-	if first.Repeat(); second.IsNext() {
-		t.Error("it is next behind a put that is repeated")
+	line[1].To("node")
+	if line[1].AwaitOrMove(over, "stream") != nil || line[1].Await(over) == nil {
+		t.Error("it does not follow the put before it on its stream, or takes that put for ended")
 	}
 }

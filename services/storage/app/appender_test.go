@@ -350,7 +350,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 			}()
 		}
 		hang.Await()
-		testkit.Must(t, puts[2].OrderTicket.AwaitFront(t.Context()))
+		testkit.Eventually(t, "the second put on its link", func() bool { return puts[2].OrderTicket.StreamAhead() != nil })
 
 		soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()

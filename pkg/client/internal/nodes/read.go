@@ -19,7 +19,7 @@ func TryRead(ctx context.Context, limit time.Duration, call func(context.Context
 	defer cancel(nil)
 	silence := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
 	defer silence.Stop()
-	err := call(ctx, grpcx.OnHeader{Any: true, Arrived: func() { silence.Stop() }})
+	err := call(ctx, grpcx.OnHeader{Arrived: func() { silence.Stop() }})
 	if errdefs.ClassOf(err) == errdefs.Canceled && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		return grpcx.FromStatus(status.FromContextError(context.DeadlineExceeded).Err())
 	}

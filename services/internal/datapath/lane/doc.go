@@ -6,8 +6,8 @@
 // a lane of sends lasts as long as its handler, which still answers the sends under way.
 //
 // Nothing waits for a lane. A stream of sends begins on gRPC, and moves when its lane is open. A read takes a lane
-// that is idle, and otherwise goes by gRPC. So a proxy simply stays on gRPC with an older storage, or behind a relay
-// that passes only HTTP/2. Reads in a recorded trace always go by gRPC, which makes their spans.
+// that is idle, and otherwise goes by gRPC. So a proxy simply stays on gRPC behind a relay that passes only HTTP/2.
+// Reads in a recorded trace always go by gRPC, which makes their spans.
 //
 // A far storage gets no lane, so that the messages of each direction share one congestion window. The distance is
 // measured before a lane opens. An open lane stays, however slow its path becomes.

@@ -142,28 +142,30 @@ func TestSlowReadsTakeABoundedNumberOfLanesAndHoldUpNoOther(t *testing.T) {
 	}
 }
 
-// olderStorage has no LaneService, and answers each read.
-type olderStorage struct{ streams int }
+// refusingStorage refuses each stream, and answers each read.
+type refusingStorage struct{ streams int }
 
-func (*olderStorage) Invoke(context.Context, string, any, any, ...grpc.CallOption) error { return nil }
+func (*refusingStorage) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	return nil
+}
 
-func (o *olderStorage) NewStream(
+func (s *refusingStorage) NewStream(
 	context.Context, *grpc.StreamDesc, string, ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
-	o.streams++
+	s.streams++
 	return nil, errdefs.New(errdefs.Unimplemented, "RPC_UNIMPLEMENTED", "the service is unknown")
 }
 
-func TestAnOlderStorageIsSeldomAskedForALane(t *testing.T) {
+func TestAStorageThatRefusesLanesIsSeldomAskedForOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		older := new(olderStorage)
-		messages := storagev1.NewMessageServiceClient(new(Dialer).Wrap("older:1", older))
+		refusing := new(refusingStorage)
+		messages := storagev1.NewMessageServiceClient(new(Dialer).Wrap("refusing:1", refusing))
 		for began := time.Now(); time.Since(began) < 10*time.Minute; testkit.Elapse(100 * time.Millisecond) {
 			_, err := messages.Get(t.Context(), &storagev1.GetRequest{})
 			testkit.Must(t, err)
 		}
-		if older.streams < 9 || older.streams > 13 {
-			t.Errorf("the storage was asked %d times in ten minutes", older.streams)
+		if refusing.streams < 9 || refusing.streams > 13 {
+			t.Errorf("the storage was asked %d times in ten minutes", refusing.streams)
 		}
 	})
 }

@@ -13,12 +13,13 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
-// startAppender returns an Appender and its master, which has no SendService.
+// startAppender returns an Appender and its master, which takes sends only once a test registers a storage for it.
 func startAppender(t *testing.T) (*Appender, *clienttest.Storage) {
 	t.Helper()
 	master := clienttest.Start(t, clienttest.Options{})
@@ -62,24 +63,32 @@ func appendInLine(t *testing.T, a *Appender, count int) []*client.Result {
 	return firsts
 }
 
-func TestAnOlderStorageGetsPutsAndBatchesInOrder(t *testing.T) {
+func TestPutsAndBatchesReachTheStorageInOrder(t *testing.T) {
 	const count = 40
 	a, master := startAppender(t)
+	storage := &sessionStorage{hasRoom: true}
+	defer RegisterStorage(nil, master.Addr(), storage)()
 	for i, result := range appendInLine(t, a, count) {
-		if result.GetQueueOffset() != int64(i) {
-			t.Errorf("put %d: %v", i, result)
+		if result.GetQueueOffset() != int64(i) || storage.sends[i].IsBatch != (i%2 == 1) {
+			t.Errorf("put %d arrives as %+v, and gets %v", i, storage.sends[i], result)
 		}
-	}
-	if puts, batches := master.Calls("Put"), master.Calls("PutBatch"); puts != count/2 || batches != count/2 {
-		t.Errorf("%d calls of Put and %d of PutBatch", puts, batches)
 	}
 }
 
-// sessionStorage is a storage of the process that has one session, and a full disk.
+func TestAPutFailsUnstoredAtANodeThatTakesNoSends(t *testing.T) {
+	a, _ := startAppender(t)
+	_, err := a.Append(t.Context(), numberedPut(0))
+	if errdefs.ClassOf(err) != errdefs.Unimplemented || errors.Is(err, client.ErrOutcomeUnknown) {
+		t.Errorf("the put ends with %v", err)
+	}
+}
+
+// sessionStorage is a storage of the process that has one session. Without hasRoom, its disk is full.
 type sessionStorage struct {
 	InProcessStorage
-	answer func([]sendgroup.Outcome)
-	sends  []sendgroup.Send
+	hasRoom bool
+	answer  func([]sendgroup.Outcome)
+	sends   []sendgroup.Send
 }
 
 func (s *sessionStorage) OpenSession(_ context.Context, answer func([]sendgroup.Outcome)) sendgroup.AppendSession {
@@ -92,7 +101,9 @@ func (s *sessionStorage) Append(group []*sendgroup.Send) {
 	for _, send := range group {
 		s.sends = append(s.sends, *send)
 		o := sendgroup.Outcome{SendNumber: send.Number, Err: sendgroup.ErrNotNext}
-		if send.PredecessorNumber == 0 {
+		if s.hasRoom {
+			o.Results, o.Err = []*client.Result{{Status: client.StatusOK, QueueOffset: int64(len(s.sends) - 1)}}, nil
+		} else if send.PredecessorNumber == 0 {
 			o.Results, o.Err = []*client.Result{{Status: client.StatusDiskFull}}, nil
 		}
 		s.answer([]sendgroup.Outcome{o})

@@ -83,7 +83,7 @@ type Padding struct {
 	Fits func(count, bytes int) bool
 }
 
-// ReadResult is the result of a read. Its records are checked copies. A storage of 0.2.0 sends messages instead.
+// ReadResult is the result of a read. Its records are checked copies.
 type ReadResult struct {
 	*storagev1.GetResponse
 	// Buffer has all records, with their padding. The caller may return it to gRPC's pool. It is nil if the records lie

@@ -25,12 +25,12 @@ const MaxMessages = 4096
 var ErrNotNext = errdefs.New(errdefs.Aborted, "SEND_NOT_NEXT", "the send before this one is not in the log")
 
 // ErrEpochEnded is the outcome of a send that was in the log, but not confirmed, when its master lost the role. The
-// next master may lack the send. By its class, the proxies of all releases take it for an answer that was lost.
+// next master may lack the send. By its class, a proxy takes it for an answer that was lost.
 var ErrEpochEnded = errdefs.New(errdefs.Unknown, "SEND_EPOCH_ENDED",
 	"the master lost its role before the message was confirmed").WithRemedy("send the message again")
 
 // ErrNoRoom is the outcome of a send that was not stored, because the master could not have confirmed it in time. The
-// sends behind it may be stored. By its class, the proxies of all releases do not repeat it, so none overtakes it.
+// sends behind it may be stored. By its class, a proxy does not repeat it, so none overtakes it.
 var ErrNoRoom = errdefs.New(errdefs.FailedPrecondition, "SERVER_OVERLOADED",
 	"the master gets more requests than it can confirm in time").WithRemedy("try again later, or send less")
 

@@ -13,7 +13,6 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
-	"github.com/tandemlog/tandem/pkg/client/clienttest/configtest"
 )
 
 // twoBrokers returns a cluster of two broker groups with these config sync nodes.
@@ -30,19 +29,6 @@ func twoBrokers(t *testing.T, a, b []string) *Cluster {
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	return c
-}
-
-// The fake config sync nodes do not have the call, like those of 0.2.0: each group then starts by its own rule.
-func TestAlignStartBesideRelease2(t *testing.T) {
-	c := twoBrokers(t, configtest.Start(t, 1).Addrs(), configtest.Start(t, 1).Addrs())
-	b := c.brokers[0]
-	topic := Topic{Name: "orders", QueueDatas: []QueueData{{Broker: b}, {Broker: c.brokers[1]}}}
-	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
-		t.Errorf("at the broker group itself: %v", err)
-	}
-	if _, found, err := c.earliestStartElsewhere(t.Context(), b, topic, "billing"); found || err != nil {
-		t.Errorf("at the other one: %t, %v", found, err)
-	}
 }
 
 // startKeeper is a leading config sync node that knows only when a group has started.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 )
@@ -199,11 +198,7 @@ func (b *Broker) saveDisplacedFlag(ctx context.Context, t Topic, displaced bool)
 			agreed = false
 			continue
 		}
-		// A node of 0.5.0 refuses the request, and is asked again only after the next inventory.
-		failure := s.configSync.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced)
-		if errdefs.ClassOf(failure) != errdefs.InvalidArgument {
-			agreed, err = false, errors.Join(err, failure)
-		}
+		agreed, err = false, errors.Join(err, s.configSync.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced))
 	}
 	return agreed, err
 }

@@ -135,7 +135,7 @@ func (c *Cluster) keepQueueCountsCopied(ctx context.Context) {
 		began := time.Now()
 		if !slices.EqualFunc(saved, versions, func(a, b *config.Version) bool { return proto.Equal(a, b) }) {
 			err := c.copyAllQueueCounts(ctx, versions)
-			if err == nil { // A node of 0.3.0 cannot keep the copies, and is asked until it is upgraded.
+			if err == nil {
 				saved = versions
 				failure.Worked()
 			} else if ctx.Err() == nil {
@@ -161,7 +161,7 @@ func (c *Cluster) topicTableVersions(ctx context.Context) []*config.Version {
 
 // copyAllQueueCounts copies the queue counts of all ordered topics among the broker groups that have a leader. It also
 // finds the parents of lite topics.
-func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Version) (failed error) {
+func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Version) error {
 	tables, names, err := c.listOrderedTopics(ctx, versions)
 	if err != nil {
 		return err
@@ -171,13 +171,11 @@ func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Ver
 		for broker, table := range tables {
 			entries[broker] = withoutWriteIfWiped(table[name], config.Wipes(table[rocketmq.TopicWiped]))
 		}
-		err := c.copyQueueCounts(ctx, entries)
-		if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // The other topics would wait for that node too.
+		if err := c.copyQueueCounts(ctx, entries); err != nil { // The other topics would wait for that node too.
 			return err
 		}
-		failed = cmp.Or(failed, err)
 	}
-	return failed
+	return nil
 }
 
 // topicTable has the entries of one broker group, by name.

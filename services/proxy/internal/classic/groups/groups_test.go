@@ -1,13 +1,10 @@
 package groups
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/classictest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
@@ -29,26 +26,6 @@ func newTestConn(s *Service, brokerOfPort *brokers.Broker) *Conn {
 	c := s.NewConn(clients.New(s.env).NewConn(classictest.NewConn(s.env, brokerOfPort)))
 	c.SetPulls(noPulls{})
 	return c
-}
-
-// A coordinator of 0.4.0 ends the stream at a long id, which must not keep it from the proxy's other members.
-func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
-	s, b := newTestService()
-	now := time.Now()
-	g := &group{
-		memberships: map[*Conn]*membership{}, coordinatorViews: map[*brokers.Broker]*groupView{b: {}},
-		queueLocks: map[lockedQueue]heldLock{},
-	}
-	for i, id := range []string{"short", strings.Repeat("i", 256)} {
-		g.memberships[newTestConn(s, b)] = &membership{member: &Member{Puller: &configsyncv1.Puller{ClientId: id}}}
-		g.queueLocks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{ownerID: id, renewedAt: now}
-	}
-	for field, want := range map[string]int{"client_id": 1, "group": 2} {
-		b.ObserveStreamEnd(grpcx.ToStatus(errdefs.Invalid(field, "is too long")))
-		if r := g.buildMemberReport(b, now); len(r.GetPullers()) != want || len(r.GetLocks()) != want {
-			t.Errorf("after a refusal of %s the report is %v", field, r)
-		}
-	}
 }
 
 func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {

@@ -70,12 +70,11 @@ func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 	if s.matched == nil {
 		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}
 	}
-	k, i := s.matched, -1
+	k := s.matched
 	k.NextQueueOffset, k.MinQueueOffset, k.MaxQueueOffset =
 		resp.GetNextQueueOffset(), resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()
 	cut := false
 	err := wire.EachRecord(resp, func(raw []byte, v *record.View) {
-		i++
 		if cut {
 			return
 		}
@@ -83,17 +82,13 @@ func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 		if !matchesSelector(s.selector, v) {
 			return
 		}
-		size := max(len(raw), len(v.Body)+len(v.Properties))
+		size := len(raw)
 		if s.matchCount == s.maxMessages || s.matchCount > 0 && size > s.bytesLeft {
 			k.NextQueueOffset, cut = v.QueueOffset, true
 			return
 		}
 		s.matchCount, s.bytesLeft = s.matchCount+1, s.bytesLeft-size
-		if raw != nil {
-			k.Records = append(k.Records, bytes.Clone(raw))
-		} else {
-			k.Messages = append(k.Messages, resp.GetMessages()[i-len(resp.GetRecords())])
-		}
+		k.Records = append(k.Records, bytes.Clone(raw))
 	})
 	s.full = cut || s.matchCount == s.maxMessages || s.bytesLeft <= 0
 	return err

@@ -66,7 +66,7 @@ func (x *pendingSend) routeToHome() error {
 	}
 	homes, err := x.findHomes()
 	if err == nil {
-		err = x.orderTicket.Await(x.ctx, nil)
+		err = x.orderTicket.Await(x.ctx)
 	}
 	if err != nil {
 		return err
@@ -196,11 +196,11 @@ func (x *pendingSend) transactionID() string {
 	return x.putResults[0].GetMessageId()
 }
 
-// transactionBroker is the inverse of transactionID. It returns the broker group that has the half message, and its id.
-func transactionBroker(r *requests.Request) (*brokers.Broker, string) {
-	id, name, isRedirected := strings.Cut(r.Field("transactionId"), homeSeparator)
+// transactionBroker returns the broker group that has the half message, which the id from transactionID may name.
+func transactionBroker(r *requests.Request) *brokers.Broker {
+	_, name, isRedirected := strings.Cut(r.Field("transactionId"), homeSeparator)
 	if home := r.Conn.Env.Brokers.ByName(name); isRedirected && home != nil {
-		return home, id
+		return home
 	}
-	return r.Broker(), r.Field("transactionId")
+	return r.Broker()
 }

@@ -12,7 +12,7 @@ import (
 const (
 	// MaxQueueID is the highest number of a queue.
 	MaxQueueID = 1<<16 - 2
-	// MaxIDLength bounds a message id, and a client id at a coordinator of 0.4.0.
+	// MaxIDLength bounds a message id.
 	MaxIDLength = 255
 	// TraceTopic is the topic to which clients write their message traces.
 	TraceTopic = "RMQ_SYS_TRACE_TOPIC"
