@@ -116,7 +116,9 @@ type CreateAccountRequest struct {
 	// certificate names.
 	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// Checks the request, and changes nothing.
-	ValidateOnly  bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	ValidateOnly bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// Allows an empty secret although the account has no certificate name yet.
+	NoSecret      bool `protobuf:"varint,4,opt,name=no_secret,json=noSecret,proto3" json:"no_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +170,13 @@ func (x *CreateAccountRequest) GetSecret() string {
 func (x *CreateAccountRequest) GetValidateOnly() bool {
 	if x != nil {
 		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *CreateAccountRequest) GetNoSecret() bool {
+	if x != nil {
+		return x.NoSecret
 	}
 	return false
 }
@@ -1162,11 +1171,12 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"%tandem/admin/v1/account_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a)tandem/configsync/v1/rights_service.proto\"\x0f\n" +
 	"\rWhoAmIRequest\"I\n" +
 	"\x0eWhoAmIResponse\x127\n" +
-	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\"\xa1\x01\n" +
+	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\"\xc4\x01\n" +
 	"\x14CreateAccountRequest\x12=\n" +
 	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountB\x04\xe2A\x01\x02R\aaccount\x12\x1f\n" +
 	"\x06secret\x18\x02 \x01(\tB\a\xe2A\x01\x01\x80\x01\x01R\x06secret\x12)\n" +
-	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"1\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12!\n" +
+	"\tno_secret\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\bnoSecret\"1\n" +
 	"\x15CreateAccountResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\"-\n" +
 	"\x11GetAccountRequest\x12\x18\n" +

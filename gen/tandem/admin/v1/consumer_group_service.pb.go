@@ -328,7 +328,6 @@ type ListConsumerGroupsRequest struct {
 	// Limits the list to the consumer groups that have had no member, request for messages, commit, reset or change in
 	// any broker group for this long, which is at least 2 minutes. The list then has `idle` in place of the settings, and
 	// includes the consumer groups that have only offsets. It fails unless the masters of all broker groups answer.
-	// An older proxy ignores this field, so check that `idle` is set.
 	IdleFor       *durationpb.Duration `protobuf:"bytes,5,opt,name=idle_for,json=idleFor,proto3" json:"idle_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -136,11 +136,11 @@ func (ClassicRoutes) EnumDescriptor() ([]byte, []int) {
 
 type DescribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A config sync node is to answer with `listed_reports` in place of `proxies`. An older node ignores it.
+	// Internal. A config sync node is to answer with `listed_reports` in place of `proxies`.
 	ByDigest bool `protobuf:"varint,1,opt,name=by_digest,json=byDigest,proto3" json:"by_digest,omitempty"`
-	// The digests of the reports that the caller has from earlier answers.
+	// Internal. The digests of the reports that the caller has from earlier answers.
 	KnownDigests []uint64 `protobuf:"fixed64,2,rep,packed,name=known_digests,json=knownDigests,proto3" json:"known_digests,omitempty"`
-	// With `by_digest`: no listed report has its content.
+	// Internal. With `by_digest`: no listed report has its content.
 	OnlyDigests   bool `protobuf:"varint,3,opt,name=only_digests,json=onlyDigests,proto3" json:"only_digests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -204,7 +204,7 @@ type DescribeResponse struct {
 	Node *Node `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// A proxy lists itself. A config sync node lists those that have called Announce in the last two minutes.
 	Proxies []*Proxy `protobuf:"bytes,3,rep,name=proxies,proto3" json:"proxies,omitempty"`
-	// The same reports, for a request with `by_digest`.
+	// Internal. The same reports, for a request with `by_digest`.
 	ListedReports []*ListedReport `protobuf:"bytes,4,rep,name=listed_reports,json=listedReports,proto3" json:"listed_reports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -348,7 +348,7 @@ type Node struct {
 	Master bool   `protobuf:"varint,8,opt,name=master,proto3" json:"master,omitempty"`
 	// As in its status.
 	LogId uint64 `protobuf:"fixed64,9,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
-	// Unset: the node is too old for lite topics.
+	// Internal. It is always set, because version 0.9.0 reads it.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
 	// The node is a standby that was started for a drill.
 	Drill         bool `protobuf:"varint,11,opt,name=drill,proto3" json:"drill,omitempty"`
@@ -482,13 +482,13 @@ type Proxy struct {
 	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The limits at which it has slowed or refused clients in the last 15 seconds.
 	Limits []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
-	// Unset: the proxy is too old for lite topics.
+	// Internal. It is always set, because version 0.9.0 reads it.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
-	// Its rights.mode; empty: the proxy does not report it.
+	// Its rights.mode.
 	RightsMode string `protobuf:"bytes,11,opt,name=rights_mode,json=rightsMode,proto3" json:"rights_mode,omitempty"`
 	// The certificates of the proxy that expire within 30 days.
 	ExpiringCertificates []*ExpiringCertificate `protobuf:"bytes,20,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
-	// Unset: the proxy does not report it.
+	// Internal. How classic clients reach the proxy.
 	Classic *ClassicAccess `protobuf:"bytes,22,opt,name=classic,proto3" json:"classic,omitempty"`
 	// The storage in the same process, with its broker group, id, address, peers and role. Unset: the proxy is separate.
 	Node          *Node `protobuf:"bytes,21,opt,name=node,proto3" json:"node,omitempty"`
@@ -1032,7 +1032,6 @@ func (x *AnnounceRequest) GetRepeatedDigest() uint64 {
 	return 0
 }
 
-// Version 0.7.0 and older ones set no field, and refuse a request without `proxy`.
 type AnnounceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the report that the node has recorded; 0: it lacks the repeated report, and needs it in full.

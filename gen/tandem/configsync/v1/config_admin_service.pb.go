@@ -143,9 +143,10 @@ func (ImportMode) EnumDescriptor() ([]byte, []int) {
 
 type StatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Also report starts_sum and progress_version, for which the node reads all offsets.
+	// Internal. Also report starts_sum and progress_version, for which the node reads all offsets.
 	WithProgress bool `protobuf:"varint,1,opt,name=with_progress,json=withProgress,proto3" json:"with_progress,omitempty"`
-	// The caller only looks for the leader. The node may leave out kinds, mixed_groups, rights and expiring_certificates.
+	// Internal. The caller only looks for the leader. The node may leave out kinds, mixed_groups, rights and
+	// expiring_certificates.
 	OnlyRole bool `protobuf:"varint,2,opt,name=only_role,json=onlyRole,proto3" json:"only_role,omitempty"`
 	// Also report processes.
 	WithProcesses bool `protobuf:"varint,3,opt,name=with_processes,json=withProcesses,proto3" json:"with_processes,omitempty"`
@@ -368,9 +369,10 @@ type StatusResponse struct {
 	CoordinatorStarting bool `protobuf:"varint,27,opt,name=coordinator_starting,json=coordinatorStarting,proto3" json:"coordinator_starting,omitempty"`
 	// The node is a standby that was started for a drill.
 	Drill bool `protobuf:"varint,90,opt,name=drill,proto3" json:"drill,omitempty"`
-	// Changes when a consumer group gets its first offset in a topic, or is reset there. Lite topics do not count.
+	// Internal. Changes when a consumer group gets its first offset in a topic, or is reset there. Lite topics do not
+	// count.
 	StartsSum uint64 `protobuf:"fixed64,80,opt,name=starts_sum,json=startsSum,proto3" json:"starts_sum,omitempty"`
-	// Changes with the file "progress" of an export.
+	// Internal. Changes with the file "progress" of an export.
 	ProgressVersion int64 `protobuf:"varint,81,opt,name=progress_version,json=progressVersion,proto3" json:"progress_version,omitempty"`
 	// How this process checks its callers.
 	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`

@@ -706,11 +706,11 @@ type LeaseResponse struct {
 	Waited *durationpb.Duration `protobuf:"bytes,7,opt,name=waited,proto3" json:"waited,omitempty"`
 	// The runs are those of an earlier request with the same attempt id.
 	Repeated bool `protobuf:"varint,8,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	// The coordinator knows Transit; version 0.2.0 ignores it.
+	// It is always set, because version 0.9.0 reads it.
 	KnowsTransit bool `protobuf:"varint,9,opt,name=knows_transit,json=knowsTransit,proto3" json:"knows_transit,omitempty"`
 	// See Serving.
 	StandIn *int64 `protobuf:"varint,10,opt,name=stand_in,json=standIn,proto3,oneof" json:"stand_in,omitempty"`
-	// The request was served as one for lite topics; version 0.4.0 ignores that field.
+	// The request was served as one for lite topics. Only version 0.9.0 reads it.
 	Lite bool `protobuf:"varint,11,opt,name=lite,proto3" json:"lite,omitempty"`
 	// As SyncLiteResponse.lost. They end the wait.
 	LostLiteTopics []string `protobuf:"bytes,12,rep,name=lost_lite_topics,json=lostLiteTopics,proto3" json:"lost_lite_topics,omitempty"`
@@ -1517,7 +1517,7 @@ type Subscription struct {
 	// Tag or SQL92 expression, only to be shown and compared; its first 256 bytes are kept.
 	Filter string        `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	Start  StartPosition `protobuf:"varint,3,opt,name=start,proto3,enum=tandem.configsync.v1.StartPosition" json:"start,omitempty"`
-	// As in LeaseRequest.
+	// Internal. As in LeaseRequest.
 	StartLocal    bool `protobuf:"varint,4,opt,name=start_local,json=startLocal,proto3" json:"start_local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -274,7 +274,7 @@ type SyncLiteResponse struct {
 	Token uint64 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
 	// Lite topics that another member of an exclusive group has taken from this one.
 	Lost []string `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`
-	// Whether the next master will know the member's lite topics as they are now. Version 0.5.0 leaves it unset.
+	// Whether the next master will know the member's lite topics as they are now.
 	Safe *bool `protobuf:"varint,3,opt,name=safe,proto3,oneof" json:"safe,omitempty"`
 	// The coordinator has inherited all safe changes of the member, so a proxy need not repeat its copy.
 	Intact bool `protobuf:"varint,4,opt,name=intact,proto3" json:"intact,omitempty"`

@@ -207,8 +207,8 @@ type CommitBatchRequest struct {
 	Offsets []*ConsumerOffset      `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	// Answer when the offsets are on this node's disk.
 	Durable bool `protobuf:"varint,2,opt,name=durable,proto3" json:"durable,omitempty"`
-	// For pullers: the coordinator that has checked their positions (Serving). Another one refuses the call with
-	// ABORTED and COORDINATOR_CHANGED. With this field a slave that stands in takes commits too.
+	// Internal. For pullers: the coordinator that has checked their positions (Serving). Another one refuses the call
+	// with ABORTED and COORDINATOR_CHANGED. With this field a slave that stands in takes commits too.
 	Session uint64 `protobuf:"fixed64,3,opt,name=session,proto3" json:"session,omitempty"`
 	// An offset below the present one is taken too, as a reset.
 	Lower         bool `protobuf:"varint,4,opt,name=lower,proto3" json:"lower,omitempty"`
@@ -1141,16 +1141,14 @@ type ListLagRequest struct {
 	// With thousands of lite topics, a node answers with a sum that is a few seconds old. This has it count them anew.
 	// With include_uncommitted, it also adds the topics of running classic consumers whose group has no offset there yet.
 	Fresh bool `protobuf:"varint,7,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// Leaves out the rows before this topic's rows. Rows are in the order of the text `topic@group`. An older node ignores
-	// this field.
+	// Leaves out the rows before this topic's rows. Rows are in the order of the text `topic@group`.
 	StartTopic string `protobuf:"bytes,8,opt,name=start_topic,json=startTopic,proto3" json:"start_topic,omitempty"`
-	// With start_topic, also leaves out that topic's rows before this group's rows. An older node ignores this field.
+	// With start_topic, also leaves out that topic's rows before this group's rows.
 	StartGroup string `protobuf:"bytes,9,opt,name=start_group,json=startGroup,proto3" json:"start_group,omitempty"`
 	// If it is positive, the list has the groups that are in use, and only this many of the others: those that were used
-	// last. The rows then have `activity`. Only the master knows this, so a slave ignores the field, as an older node does.
+	// last. The rows then have `activity`. Only the master knows this, so a slave ignores the field.
 	MaxIdleGroups int32 `protobuf:"varint,10,opt,name=max_idle_groups,json=maxIdleGroups,proto3" json:"max_idle_groups,omitempty"`
-	// Only the groups whose names sort after after_group, and not after last_group unless that is empty. An older node
-	// ignores these fields.
+	// Only the groups whose names sort after after_group, and not after last_group unless that is empty.
 	AfterGroup    string `protobuf:"bytes,11,opt,name=after_group,json=afterGroup,proto3" json:"after_group,omitempty"`
 	LastGroup     string `protobuf:"bytes,12,opt,name=last_group,json=lastGroup,proto3" json:"last_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1440,8 +1438,8 @@ type LiteLag struct {
 	UnsubscribedMessages int64 `protobuf:"varint,6,opt,name=unsubscribed_messages,json=unsubscribedMessages,proto3" json:"unsubscribed_messages,omitempty"`
 	// When the newest message of the lag was stored.
 	NewestStored *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=newest_stored,json=newestStored,proto3" json:"newest_stored,omitempty"`
-	// The part of unsubscribed_messages in whose lite topics no other lite group has an offset or a subscriber either.
-	// It does not say what is owed: the group can still get all of unsubscribed_messages.
+	// Internal. The part of unsubscribed_messages in whose lite topics no other lite group has an offset or a subscriber
+	// either. It does not say what is owed: the group can still get all of unsubscribed_messages.
 	UnclaimedMessages int64 `protobuf:"varint,8,opt,name=unclaimed_messages,json=unclaimedMessages,proto3" json:"unclaimed_messages,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache

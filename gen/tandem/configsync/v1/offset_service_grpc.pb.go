@@ -45,8 +45,8 @@ type OffsetServiceClient interface {
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
 	// CommitBatch commits up to 1,024 offsets, all or, where one is refused, none.
 	CommitBatch(ctx context.Context, in *CommitBatchRequest, opts ...grpc.CallOption) (*CommitBatchResponse, error)
-	// CommitStream commits many offsets over one stream. Answers are cumulative: one covers every request up to its sequence.
-	// Refused offsets are listed; the stream goes on.
+	// Internal. CommitStream commits many offsets over one stream. Answers are cumulative: one covers every request up to
+	// its sequence. Refused offsets are listed; the stream goes on.
 	CommitStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CommitStreamRequest, CommitStreamResponse], error)
 	// Query returns the offsets of a group in a topic, those of commits that are not saved yet included.
 	Query(ctx context.Context, in *QueryRequest, opts ...grpc.CallOption) (*QueryResponse, error)
@@ -67,7 +67,7 @@ type OffsetServiceClient interface {
 	// It covers one broker group, and by default leaves out queues without an offset.
 	// tandem.admin.v1.OffsetService.ListLag counts all that a consumer group will get.
 	ListLag(ctx context.Context, in *ListLagRequest, opts ...grpc.CallOption) (*ListLagResponse, error)
-	// CommitDelay sets offsets of delay levels, for the storage's delay schedule; durable when answered.
+	// Internal. CommitDelay sets offsets of delay levels, for the storage's delay schedule; durable when answered.
 	CommitDelay(ctx context.Context, in *CommitDelayRequest, opts ...grpc.CallOption) (*CommitDelayResponse, error)
 	// QueryDelay returns the offsets of all delay levels.
 	QueryDelay(ctx context.Context, in *QueryDelayRequest, opts ...grpc.CallOption) (*QueryDelayResponse, error)
@@ -209,8 +209,8 @@ type OffsetServiceServer interface {
 	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
 	// CommitBatch commits up to 1,024 offsets, all or, where one is refused, none.
 	CommitBatch(context.Context, *CommitBatchRequest) (*CommitBatchResponse, error)
-	// CommitStream commits many offsets over one stream. Answers are cumulative: one covers every request up to its sequence.
-	// Refused offsets are listed; the stream goes on.
+	// Internal. CommitStream commits many offsets over one stream. Answers are cumulative: one covers every request up to
+	// its sequence. Refused offsets are listed; the stream goes on.
 	CommitStream(grpc.BidiStreamingServer[CommitStreamRequest, CommitStreamResponse]) error
 	// Query returns the offsets of a group in a topic, those of commits that are not saved yet included.
 	Query(context.Context, *QueryRequest) (*QueryResponse, error)
@@ -231,7 +231,7 @@ type OffsetServiceServer interface {
 	// It covers one broker group, and by default leaves out queues without an offset.
 	// tandem.admin.v1.OffsetService.ListLag counts all that a consumer group will get.
 	ListLag(context.Context, *ListLagRequest) (*ListLagResponse, error)
-	// CommitDelay sets offsets of delay levels, for the storage's delay schedule; durable when answered.
+	// Internal. CommitDelay sets offsets of delay levels, for the storage's delay schedule; durable when answered.
 	CommitDelay(context.Context, *CommitDelayRequest) (*CommitDelayResponse, error)
 	// QueryDelay returns the offsets of all delay levels.
 	QueryDelay(context.Context, *QueryDelayRequest) (*QueryDelayResponse, error)

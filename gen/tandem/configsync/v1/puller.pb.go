@@ -202,9 +202,9 @@ type Puller struct {
 	ConsumeFrom string `protobuf:"bytes,7,opt,name=consume_from,json=consumeFrom,proto3" json:"consume_from,omitempty"`
 	// The first 32.
 	Subscriptions []*PullerSubscription `protobuf:"bytes,8,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	// This connection of the client is for another broker group.
+	// Internal. This connection of the client is for another broker group.
 	Elsewhere bool `protobuf:"varint,9,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
-	// If a proxy leaves it unset, each of its connections counts as a process.
+	// Internal. If a proxy leaves it unset, each of its connections counts as a process.
 	Heartbeats    *PullerHeartbeats `protobuf:"bytes,10,opt,name=heartbeats,proto3" json:"heartbeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1748,7 +1748,7 @@ type QueryPositionRequest struct {
 	Claim *PositionClaim `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
 	// In place of a question: a puller passes these offsets, and they count as removed. The answer is empty.
 	Gap *PassedGap `protobuf:"bytes,4,opt,name=gap,proto3" json:"gap,omitempty"`
-	// With a claim: up to 63 claims of other pullers or queues, in the same group and topic. Older nodes ignore them.
+	// With a claim: up to 63 claims of other pullers or queues, in the same group and topic.
 	FurtherClaims []*QueueClaim `protobuf:"bytes,5,rep,name=further_claims,json=furtherClaims,proto3" json:"further_claims,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

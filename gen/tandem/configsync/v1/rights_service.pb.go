@@ -1110,9 +1110,10 @@ type ChangeRightsRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Changes []*RightsChange        `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
 	// Change nothing, only say what would.
-	DryRun     bool   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Internal.
 	OnBehalfOf *Actor `protobuf:"bytes,3,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
-	// A config sync node has passed this request on, and it is not passed on again.
+	// Internal. A config sync node has passed this request on, and it is not passed on again.
 	Forwarded     bool `protobuf:"varint,4,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1482,9 +1483,10 @@ type ImportRightsRequest struct {
 	// The accounts become those of the document. Otherwise those that exist are left as they are.
 	Replace bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
 	DryRun  bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// As in ChangeRightsRequest.
-	OnBehalfOf    *Actor `protobuf:"bytes,4,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
-	Forwarded     bool   `protobuf:"varint,5,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	// Internal. As in ChangeRightsRequest.
+	OnBehalfOf *Actor `protobuf:"bytes,4,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
+	// Internal.
+	Forwarded     bool `protobuf:"varint,5,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

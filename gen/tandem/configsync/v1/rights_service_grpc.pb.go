@@ -57,10 +57,10 @@ type RightsServiceClient interface {
 	ImportRights(ctx context.Context, in *ImportRightsRequest, opts ...grpc.CallOption) (*ImportRightsResponse, error)
 	// ListProcesses says how this node checks rights, and how the processes do that follow it.
 	ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error)
-	// FollowRights answers each report of a process: when there is a newer document for it, or after a second.
+	// Internal. FollowRights answers each report of a process: when there is a newer document for it, or after a second.
 	FollowRights(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowRightsRequest, FollowRightsResponse], error)
-	// FetchRights is called by a peer that is about to take changes. The answer comes when this node confirms no change
-	// of a lower epoch any more.
+	// Internal. FetchRights is called by a peer that is about to take changes. The answer comes when this node confirms
+	// no change of a lower epoch any more.
 	FetchRights(ctx context.Context, in *FetchRightsRequest, opts ...grpc.CallOption) (*FetchRightsResponse, error)
 }
 
@@ -192,10 +192,10 @@ type RightsServiceServer interface {
 	ImportRights(context.Context, *ImportRightsRequest) (*ImportRightsResponse, error)
 	// ListProcesses says how this node checks rights, and how the processes do that follow it.
 	ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error)
-	// FollowRights answers each report of a process: when there is a newer document for it, or after a second.
+	// Internal. FollowRights answers each report of a process: when there is a newer document for it, or after a second.
 	FollowRights(grpc.BidiStreamingServer[FollowRightsRequest, FollowRightsResponse]) error
-	// FetchRights is called by a peer that is about to take changes. The answer comes when this node confirms no change
-	// of a lower epoch any more.
+	// Internal. FetchRights is called by a peer that is about to take changes. The answer comes when this node confirms
+	// no change of a lower epoch any more.
 	FetchRights(context.Context, *FetchRightsRequest) (*FetchRightsResponse, error)
 	mustEmbedUnimplementedRightsServiceServer()
 }

@@ -213,7 +213,7 @@ type CreateSubscriptionGroupRequest struct {
 	Group *SubscriptionGroup     `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Version that the table of groups must have (ListSubscriptionGroups); unset: any.
 	IfTableVersion *DataVersion `protobuf:"bytes,2,opt,name=if_table_version,json=ifTableVersion,proto3" json:"if_table_version,omitempty"`
-	// It decides whether the call waits for other nodes.
+	// Internal. It decides whether the call waits for other nodes.
 	Creator       Creator `protobuf:"varint,3,opt,name=creator,proto3,enum=tandem.configsync.v1.Creator" json:"creator,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -668,7 +668,7 @@ type ListSubscriptionGroupsRequest struct {
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the answer before.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Limits the list to the names that sort after this one. Older nodes ignore it.
+	// Limits the list to the names that sort after this one.
 	StartAfter    string `protobuf:"bytes,4,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

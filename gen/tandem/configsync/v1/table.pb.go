@@ -85,7 +85,7 @@ func (Kind) EnumDescriptor() ([]byte, []int) {
 type Creator int32
 
 const (
-	// It counts as an operator, unless the node knows of a proxy that is too old to name a creator.
+	// It counts as an operator.
 	Creator_CREATOR_UNSPECIFIED Creator = 0
 	// With automatic failover, the call waits until the creation is confirmed.
 	Creator_CREATOR_OPERATOR Creator = 1

@@ -78,7 +78,7 @@ func (TopicFilterType) EnumDescriptor() ([]byte, []int) {
 type TableSource int32
 
 const (
-	// The node's version does not say.
+	// No node sends this value.
 	TableSource_TABLE_SOURCE_UNSPECIFIED TableSource = 0
 	// The node leads.
 	TableSource_TABLE_SOURCE_MASTER TableSource = 1
@@ -153,7 +153,7 @@ type Topic struct {
 	Etag uint64 `protobuf:"fixed64,10,opt,name=etag,proto3" json:"etag,omitempty"`
 	// Set for routeGraceTime after a change has taken write queues or the write permission. Output only.
 	Grace *Grace `protobuf:"bytes,11,opt,name=grace,proto3" json:"grace,omitempty"`
-	// By broker group; kept for ordered topics. Output only: NoteElsewhere sets it.
+	// Internal. By broker group; kept for ordered topics. Output only: NoteElsewhere sets it.
 	Elsewhere     []*Elsewhere `protobuf:"bytes,12,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -519,7 +519,7 @@ type CreateTopicRequest struct {
 	Topic *Topic                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Version that the table of topics must have (ListTopics); unset: any.
 	IfTableVersion *DataVersion `protobuf:"bytes,2,opt,name=if_table_version,json=ifTableVersion,proto3" json:"if_table_version,omitempty"`
-	// It decides whether the call waits for other nodes.
+	// Internal. It decides whether the call waits for other nodes.
 	Creator       Creator `protobuf:"varint,3,opt,name=creator,proto3,enum=tandem.configsync.v1.Creator" json:"creator,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -837,7 +837,7 @@ type DeleteTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Version of the table without the topic.
 	TableVersion *DataVersion `protobuf:"bytes,1,opt,name=table_version,json=tableVersion,proto3" json:"table_version,omitempty"`
-	// The node has obeyed `drop_backlog`. An older node ignores that field.
+	// Internal. The node has obeyed `drop_backlog`. Only version 0.9.0 reads it.
 	BacklogDropped bool `protobuf:"varint,2,opt,name=backlog_dropped,json=backlogDropped,proto3" json:"backlog_dropped,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -936,7 +936,7 @@ type GetTopicResponse struct {
 	Topic *Topic                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Version of the table.
 	TableVersion *DataVersion `protobuf:"bytes,2,opt,name=table_version,json=tableVersion,proto3" json:"table_version,omitempty"`
-	// Whose table this is. NOT_FOUND of a slave has the name of the value in its metadata, as `source`.
+	// Internal. Whose table this is. NOT_FOUND of a slave has the name of the value in its metadata, as `source`.
 	Source        TableSource `protobuf:"varint,3,opt,name=source,proto3,enum=tandem.configsync.v1.TableSource" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1001,10 +1001,10 @@ type ListTopicsRequest struct {
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the answer before.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Limits the list to the names that sort after this one. Older nodes ignore it.
+	// Limits the list to the names that sort after this one.
 	StartAfter string `protobuf:"bytes,4,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
-	// Limits the list to what the routes of ordered topics depend on: the topics with `order`, with the type FIFO or
-	// LITE, or with notes in `elsewhere`, and the mark of `wipeWritePerm`. Older nodes ignore it.
+	// Internal. Limits the list to what the routes of ordered topics depend on: the topics with `order`, with the type
+	// FIFO or LITE, or with notes in `elsewhere`, and the mark of `wipeWritePerm`.
 	OnlyOrdered   bool `protobuf:"varint,5,opt,name=only_ordered,json=onlyOrdered,proto3" json:"only_ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

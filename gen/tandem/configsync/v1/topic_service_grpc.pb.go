@@ -55,7 +55,8 @@ type TopicServiceClient interface {
 	GetTopic(ctx context.Context, in *GetTopicRequest, opts ...grpc.CallOption) (*GetTopicResponse, error)
 	// ListTopics lists topics by name.
 	ListTopics(ctx context.Context, in *ListTopicsRequest, opts ...grpc.CallOption) (*ListTopicsResponse, error)
-	// NoteElsewhere saves with a topic what other broker groups have of it. Notes on groups that it does not name stay.
+	// Internal. NoteElsewhere saves with a topic what other broker groups have of it. Notes on groups that it does not
+	// name stay.
 	NoteElsewhere(ctx context.Context, in *NoteElsewhereRequest, opts ...grpc.CallOption) (*NoteElsewhereResponse, error)
 }
 
@@ -155,7 +156,8 @@ type TopicServiceServer interface {
 	GetTopic(context.Context, *GetTopicRequest) (*GetTopicResponse, error)
 	// ListTopics lists topics by name.
 	ListTopics(context.Context, *ListTopicsRequest) (*ListTopicsResponse, error)
-	// NoteElsewhere saves with a topic what other broker groups have of it. Notes on groups that it does not name stay.
+	// Internal. NoteElsewhere saves with a topic what other broker groups have of it. Notes on groups that it does not
+	// name stay.
 	NoteElsewhere(context.Context, *NoteElsewhereRequest) (*NoteElsewhereResponse, error)
 	mustEmbedUnimplementedTopicServiceServer()
 }

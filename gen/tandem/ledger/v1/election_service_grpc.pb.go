@@ -35,17 +35,17 @@ const (
 // ElectionService decides who leads. All but TransferLeadership is between members of the group, on a connection that the
 // pushes cannot delay.
 type ElectionServiceClient interface {
-	// Vote asks for the vote of the envelope's term. It is on the voter's disk before it is given.
+	// Internal. Vote asks for the vote of the envelope's term. It is on the voter's disk before it is given.
 	Vote(ctx context.Context, in *VoteRequest, opts ...grpc.CallOption) (*VoteResponse, error)
-	// PreVote asks whether a vote would be given; no term is raised.
+	// Internal. PreVote asks whether a vote would be given; no term is raised.
 	PreVote(ctx context.Context, in *PreVoteRequest, opts ...grpc.CallOption) (*PreVoteResponse, error)
-	// Heartbeat is a leader's sign of life; its answers confirm that it still leads.
+	// Internal. Heartbeat is a leader's sign of life; its answers confirm that it still leads.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
-	// ReadIndex asks the leader up to where a follower must be to answer a read.
+	// Internal. ReadIndex asks the leader up to where a follower must be to answer a read.
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
-	// Rejoin is how a node that lost its disk asks what it may have promised before.
+	// Internal. Rejoin is how a node that lost its disk asks what it may have promised before.
 	Rejoin(ctx context.Context, in *RejoinRequest, opts ...grpc.CallOption) (*RejoinResponse, error)
-	// TakeLeadership asks the receiver to start an election at once: the leader wants it.
+	// Internal. TakeLeadership asks the receiver to start an election at once: the leader wants it.
 	TakeLeadership(ctx context.Context, in *TakeLeadershipRequest, opts ...grpc.CallOption) (*TakeLeadershipResponse, error)
 	// TransferLeadership asks the leader to hand over to another member; for operators. It returns when the node does not lead
 	// any more; TAKE_LEADERSHIP_FAILED: it leads on. NOT_LEADER names the leader's address. A target that leads already is answered at
@@ -138,17 +138,17 @@ func (c *electionServiceClient) TransferLeadership(ctx context.Context, in *Tran
 // ElectionService decides who leads. All but TransferLeadership is between members of the group, on a connection that the
 // pushes cannot delay.
 type ElectionServiceServer interface {
-	// Vote asks for the vote of the envelope's term. It is on the voter's disk before it is given.
+	// Internal. Vote asks for the vote of the envelope's term. It is on the voter's disk before it is given.
 	Vote(context.Context, *VoteRequest) (*VoteResponse, error)
-	// PreVote asks whether a vote would be given; no term is raised.
+	// Internal. PreVote asks whether a vote would be given; no term is raised.
 	PreVote(context.Context, *PreVoteRequest) (*PreVoteResponse, error)
-	// Heartbeat is a leader's sign of life; its answers confirm that it still leads.
+	// Internal. Heartbeat is a leader's sign of life; its answers confirm that it still leads.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
-	// ReadIndex asks the leader up to where a follower must be to answer a read.
+	// Internal. ReadIndex asks the leader up to where a follower must be to answer a read.
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
-	// Rejoin is how a node that lost its disk asks what it may have promised before.
+	// Internal. Rejoin is how a node that lost its disk asks what it may have promised before.
 	Rejoin(context.Context, *RejoinRequest) (*RejoinResponse, error)
-	// TakeLeadership asks the receiver to start an election at once: the leader wants it.
+	// Internal. TakeLeadership asks the receiver to start an election at once: the leader wants it.
 	TakeLeadership(context.Context, *TakeLeadershipRequest) (*TakeLeadershipResponse, error)
 	// TransferLeadership asks the leader to hand over to another member; for operators. It returns when the node does not lead
 	// any more; TAKE_LEADERSHIP_FAILED: it leads on. NOT_LEADER names the leader's address. A target that leads already is answered at

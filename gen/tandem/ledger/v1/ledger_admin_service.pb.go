@@ -535,9 +535,9 @@ type StatusResponse struct {
 	// The members as this node knows them, and the index of the entry that lists them; 0: they are those of its configuration.
 	Members      []*Member `protobuf:"bytes,34,rep,name=members,proto3" json:"members,omitempty"`
 	MembersIndex int64     `protobuf:"varint,35,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
-	// This node's key: see Envelope.
+	// Internal. This node's key: see Envelope.
 	Key uint64 `protobuf:"fixed64,36,opt,name=key,proto3" json:"key,omitempty"`
-	// The id of its group, and whether that is settled: see Envelope. 0: none yet. Unset: the node is too old for ids.
+	// The id of its group, and whether that is settled: see Envelope. 0: none yet.
 	GroupId        *uint64 `protobuf:"fixed64,37,opt,name=group_id,json=groupId,proto3,oneof" json:"group_id,omitempty"`
 	GroupIdSettled bool    `protobuf:"varint,38,opt,name=group_id_settled,json=groupIdSettled,proto3" json:"group_id_settled,omitempty"`
 	// Of an empty node: a node that `peers` does not name, and that has lately addressed this one as a member of its group.
@@ -960,9 +960,10 @@ type BootstrapRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ids of all members: must be those that the node is configured with.
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
-	// Only this node, without asking the others; from a member that carries out a Bootstrap.
+	// Internal. Only this node, without asking the others; from a member that carries out a Bootstrap.
 	NodeOnly bool `protobuf:"varint,2,opt,name=node_only,json=nodeOnly,proto3" json:"node_only,omitempty"`
-	// With node_only: the id of the new group, unless the node has one from an earlier call. 0: its first leader draws one.
+	// Internal. With node_only: the id of the new group, unless the node has one from an earlier call. 0: its first
+	// leader draws one.
 	GroupId       uint64 `protobuf:"fixed64,3,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -51,7 +51,7 @@ type LedgerAdminServiceClient interface {
 	// be committed yet; after any other error the members are as before. A leader that is to be removed hands over and answers
 	// NOT_LEADER: repeat the call at the next one.
 	ChangeMembers(ctx context.Context, in *ChangeMembersRequest, opts ...grpc.CallOption) (*ChangeMembersResponse, error)
-	// Enlist is what a leader asks of an empty node before it adds it.
+	// Internal. Enlist is what a leader asks of an empty node before it adds it.
 	Enlist(ctx context.Context, in *EnlistRequest, opts ...grpc.CallOption) (*EnlistResponse, error)
 }
 
@@ -165,7 +165,7 @@ type LedgerAdminServiceServer interface {
 	// be committed yet; after any other error the members are as before. A leader that is to be removed hands over and answers
 	// NOT_LEADER: repeat the call at the next one.
 	ChangeMembers(context.Context, *ChangeMembersRequest) (*ChangeMembersResponse, error)
-	// Enlist is what a leader asks of an empty node before it adds it.
+	// Internal. Enlist is what a leader asks of an empty node before it adds it.
 	Enlist(context.Context, *EnlistRequest) (*EnlistResponse, error)
 	mustEmbedUnimplementedLedgerAdminServiceServer()
 }

@@ -487,8 +487,8 @@ type AppendStreamRequest struct {
 	// As in IdempotenceKey; empty: none. The same in all requests of a stream.
 	ClientId   []byte `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	AfterIndex int64  `protobuf:"varint,5,opt,name=after_index,json=afterIndex,proto3" json:"after_index,omitempty"`
-	// In the first request, which then has no bodies: the stream carries the Appends of many callers, who each wait for their own. The
-	// server answers it at once.
+	// Internal. In the first request, which then has no bodies: the stream carries the Appends of many callers, who each
+	// wait for their own. The server answers it at once.
 	Shared  bool   `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
 	GroupId uint64 `protobuf:"fixed64,7,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	// The caller's span for this request, as a W3C traceparent. The node ignores a malformed value. Without a value, a
@@ -597,7 +597,8 @@ type AppendStreamResponse struct {
 	WindowBytes   int64 `protobuf:"varint,5,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
 	// Term of the leader that answers.
 	Term int64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
-	// Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes the stream.
+	// Internal. Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes
+	// the stream.
 	Closing      bool        `protobuf:"varint,7,opt,name=closing,proto3" json:"closing,omitempty"`
 	Generation   *Generation `protobuf:"bytes,8,opt,name=generation,proto3" json:"generation,omitempty"`
 	MembersIndex int64       `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`

@@ -211,9 +211,9 @@ type Envelope struct {
 	MembersIndex int64 `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	// Of an answer: a newer list than the receiver's is committed, and does not name it.
 	Removed bool `protobuf:"varint,10,opt,name=removed,proto3" json:"removed,omitempty"`
-	// The random id that tells the sender's group from others of its name; 0: none yet, or one of 0.1.0 to 0.3.0. It is settled when
-	// all members have it. A message with another id than the receiver's is refused if either is settled, unless one of the two
-	// nodes is empty.
+	// The random id that tells the sender's group from others of its name; 0: none yet. It is settled when all members
+	// have it. A message with another id than the receiver's is refused if either is settled, unless one of the two nodes
+	// is empty.
 	GroupId        uint64 `protobuf:"fixed64,11,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	GroupIdSettled bool   `protobuf:"varint,12,opt,name=group_id_settled,json=groupIdSettled,proto3" json:"group_id_settled,omitempty"`
 	// Of a voter whose members have never changed: FNV-1a of their ids in order, each followed by a zero byte, with the lowest bit

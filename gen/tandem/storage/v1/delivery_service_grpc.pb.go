@@ -48,9 +48,9 @@ type DeliveryServiceClient interface {
 	// the message if that is live, and the others go to the group's producers in turn.
 	// The first response is empty and says that the stream is registered. It ends when the node stops accepting writes.
 	CheckTransactions(ctx context.Context, in *CheckTransactionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckTransactionsResponse], error)
-	// RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names them as
-	// they come and go, and reports for each check, in their order, whether it has reached its producer. Only then does
-	// the check count.
+	// Internal. RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names
+	// them as they come and go, and reports for each check, in their order, whether it has reached its producer. Only
+	// then does the check count.
 	RelayChecks(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayChecksRequest, RelayChecksResponse], error)
 	// ListRetries counts the retries of classic consumers that wait for their delay level: the delayed messages that go to
 	// a topic %RETRY%group. Every node answers. UNAVAILABLE with INDEX_BEHIND while it builds its index of waiting messages.
@@ -149,9 +149,9 @@ type DeliveryServiceServer interface {
 	// the message if that is live, and the others go to the group's producers in turn.
 	// The first response is empty and says that the stream is registered. It ends when the node stops accepting writes.
 	CheckTransactions(*CheckTransactionsRequest, grpc.ServerStreamingServer[CheckTransactionsResponse]) error
-	// RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names them as
-	// they come and go, and reports for each check, in their order, whether it has reached its producer. Only then does
-	// the check count.
+	// Internal. RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names
+	// them as they come and go, and reports for each check, in their order, whether it has reached its producer. Only
+	// then does the check count.
 	RelayChecks(grpc.BidiStreamingServer[RelayChecksRequest, RelayChecksResponse]) error
 	// ListRetries counts the retries of classic consumers that wait for their delay level: the delayed messages that go to
 	// a topic %RETRY%group. Every node answers. UNAVAILABLE with INDEX_BEHIND while it builds its index of waiting messages.

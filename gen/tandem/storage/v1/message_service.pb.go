@@ -202,17 +202,19 @@ type Message struct {
 	// (empty: the caller's). Reads return both in StoredMessage.
 	ReconsumeTimes int32  `protobuf:"varint,10,opt,name=reconsume_times,json=reconsumeTimes,proto3" json:"reconsume_times,omitempty"`
 	BornHost       string `protobuf:"bytes,11,opt,name=born_host,json=bornHost,proto3" json:"born_host,omitempty"`
-	// For proxies: queue_id follows a route, which may be old. In the grace time of the topic (Topic.grace) the queues of
-	// the old route take the message; one that is no longer read passes it to one that is. As in RocketMQ, a queue that
-	// is only read takes it too, and a timed message that was delivered (it has TIMER_OUT_MS) does not wait again.
+	// Internal. For proxies: queue_id follows a route, which may be old. In the grace time of the topic (Topic.grace) the
+	// queues of the old route take the message; one that is no longer read passes it to one that is. As in RocketMQ, a
+	// queue that is only read takes it too, and a timed message that was delivered (it has TIMER_OUT_MS) does not wait
+	// again.
 	Routed *bool `protobuf:"varint,12,opt,name=routed,proto3,oneof" json:"routed,omitempty"`
 	// Names this put, so that it is stored once however often it is tried: a random number from 1 to 2^60 - 1 that all
 	// tries share. Unset: each try is stored. Reads do not return it. See services/storage/docs/REPEATS.md.
 	PutId *uint64 `protobuf:"fixed64,13,opt,name=put_id,json=putId,proto3,oneof" json:"put_id,omitempty"`
 	// Says that an earlier try with this put_id may be stored.
 	Repeat *Repeat `protobuf:"bytes,14,opt,name=repeat,proto3" json:"repeat,omitempty"`
-	// Only on a PutStream whose server says `takes_batches`: this message stands for a batch, which is stored as PutBatch
-	// stores it and counts as one in the sequence. Of the other fields only the topic counts, which is the batch's.
+	// Internal. Only on a PutStream whose server says `takes_batches`: this message stands for a batch, which is stored
+	// as PutBatch stores it and counts as one in the sequence. Of the other fields only the topic counts, which is the
+	// batch's.
 	Batch         *MessageBatch `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -461,7 +463,8 @@ type PutRequest struct {
 	Acks *int32 `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	// Longest wait for slaves; unset: the store's slaveTimeout.
 	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// Send a gRPC header with `tandem-early` when the message is in the log, if the put then waits for a flush or a slave.
+	// Internal. Send a gRPC header with `tandem-early` when the message is in the log, if the put then waits for a flush
+	// or a slave.
 	EarlyHeader   bool `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -555,7 +558,7 @@ type PutResult struct {
 	TraceId *string `protobuf:"bytes,14,opt,name=trace_id,json=traceId,proto3,oneof" json:"trace_id,omitempty"`
 	// The message was stored before and is not stored again. The other fields describe that first copy.
 	Repeat *bool `protobuf:"varint,15,opt,name=repeat,proto3,oneof" json:"repeat,omitempty"`
-	// Of a message that stands for a batch, unless it was refused: the result of each message in it.
+	// Internal. Of a message that stands for a batch, unless it was refused: the result of each message in it.
 	Batch         *PutBatchResponse `protobuf:"bytes,16,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -752,10 +755,11 @@ type PutBatchRequest struct {
 	// Messages of one topic and one queue; 4,096 of them and maxMessageSize of bodies at most. More go into `packed`.
 	Messages []*Message `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	// As in PutRequest.
-	Acks        *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
-	Timeout     *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	EarlyHeader bool                 `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
-	// In place of `messages`, for a batch that is too long or too large as a list. An older node does not know it.
+	Acks    *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
+	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// Internal.
+	EarlyHeader bool `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
+	// Internal. In place of `messages`, for a batch that is too long or too large as a list.
 	Packed        *PackedMessages `protobuf:"bytes,5,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -987,9 +991,10 @@ type PutStreamRequest struct {
 	// As in PutRequest, for all messages of this request.
 	Acks    *int32               `protobuf:"varint,3,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// In the first request, which then has no messages: the stream carries the Puts of many callers, who each wait for their own. The
-	// server answers it at once, with slave_timeout. No message holds up the others: one that cannot be appended at once, as its topic is
-	// new, is not stored and gets PUT_STATUS_UNSPECIFIED; Put stores it. All requests have the same acks and timeout.
+	// Internal. In the first request, which then has no messages: the stream carries the Puts of many callers, who each
+	// wait for their own. The server answers it at once, with slave_timeout. No message holds up the others: one that
+	// cannot be appended at once, as its topic is new, is not stored and gets PUT_STATUS_UNSPECIFIED; Put stores it. All
+	// requests have the same acks and timeout.
 	Shared bool `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
 	// Longest wait for the flush, where that is less than the store's.
 	FlushTimeout  *durationpb.Duration `protobuf:"bytes,6,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
@@ -1079,13 +1084,14 @@ type PutStreamResponse struct {
 	// same time; 0: the node does not say. Who sends more waits longer.
 	WindowMessages int32 `protobuf:"varint,3,opt,name=window_messages,json=windowMessages,proto3" json:"window_messages,omitempty"`
 	WindowBytes    int64 `protobuf:"varint,4,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
-	// Of a shared stream, in the first answer: the longest wait of its messages for slaves.
+	// Internal. Of a shared stream, in the first answer: the longest wait of its messages for slaves.
 	SlaveTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=slave_timeout,json=slaveTimeout,proto3" json:"slave_timeout,omitempty"`
-	// Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes the stream.
+	// Internal. Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes
+	// the stream.
 	Closing bool `protobuf:"varint,6,opt,name=closing,proto3" json:"closing,omitempty"`
-	// As slave_timeout, for the flush; unset: puts do not wait for it.
+	// Internal. As slave_timeout, for the flush; unset: puts do not wait for it.
 	FlushTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
-	// Of a shared stream, in the first answer: a message may stand for a batch.
+	// Internal. Of a shared stream, in the first answer: a message may stand for a batch.
 	TakesBatches  bool `protobuf:"varint,8,opt,name=takes_batches,json=takesBatches,proto3" json:"takes_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1194,10 +1200,11 @@ type GetRequest struct {
 	Raw bool `protobuf:"varint,7,opt,name=raw,proto3" json:"raw,omitempty"`
 	// The consumer group for which GetTraffic counts the messages, 255 bytes at most; empty: they are not counted.
 	Group string `protobuf:"bytes,8,opt,name=group,proto3" json:"group,omitempty"`
-	// For proxies: further groups that get the same messages, and for which GetTraffic counts them too; 1,024 at most.
+	// Internal. For proxies: further groups that get the same messages, and for which GetTraffic counts them too; 1,024
+	// at most.
 	FurtherGroups []string `protobuf:"bytes,9,rep,name=further_groups,json=furtherGroups,proto3" json:"further_groups,omitempty"`
-	// The longest wait for the archive, in milliseconds, 2,000 at most. If it is set, the answer after that time is
-	// GET_STATUS_ARCHIVE_PENDING and no error.
+	// Internal. The longest wait for the archive, in milliseconds, 2,000 at most. If it is set, the answer after that
+	// time is GET_STATUS_ARCHIVE_PENDING and no error.
 	ArchiveWaitMs *int32 `protobuf:"varint,10,opt,name=archive_wait_ms,json=archiveWaitMs,proto3,oneof" json:"archive_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1951,7 +1958,7 @@ type ListQueuesRequest struct {
 	LiteParent string `protobuf:"bytes,6,opt,name=lite_parent,json=liteParent,proto3" json:"lite_parent,omitempty"`
 	// With lite_parent: only queues whose last message was stored before this time, milliseconds since 1970; 0: all.
 	StoredBefore int64 `protobuf:"varint,7,opt,name=stored_before,json=storedBefore,proto3" json:"stored_before,omitempty"`
-	// With a topic: only this queue. An older node lists all queues of the topic.
+	// With a topic: only this queue.
 	QueueId       *int32 `protobuf:"varint,8,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2379,8 +2386,8 @@ type WatchQueuesResponse struct {
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// The last epoch of the log; none of the messages is of a later one. 0: unknown.
 	Epoch int64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// With with_lite: how many records the topic rmq_sys_TANDEM_LITE_EXPIRY has. They cover each expiry before the
-	// messages of these queues.
+	// Internal. With with_lite: how many records the topic rmq_sys_TANDEM_LITE_EXPIRY has. They cover each expiry before
+	// the messages of these queues.
 	LiteExpiries  int64 `protobuf:"varint,4,opt,name=lite_expiries,json=liteExpiries,proto3" json:"lite_expiries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -56,8 +56,9 @@ type MessageServiceClient interface {
 	// come from the archive. UNAVAILABLE with ARCHIVE_UNAVAILABLE: it has not answered within two seconds. That also
 	// holds for GetByOffset and SearchOffset, and says nothing about the node.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
-	// GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of records,
-	// and before a read that fails. Only the failure of the first read is an error. No read waits for the archive.
+	// Internal. GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of
+	// records, and before a read that fails. Only the failure of the first read is an error. No read waits for the
+	// archive.
 	GetMany(ctx context.Context, in *GetManyRequest, opts ...grpc.CallOption) (*GetManyResponse, error)
 	// GetStream reads a queue from a queue offset and goes on with each new message until the caller ends it.
 	GetStream(ctx context.Context, in *GetStreamRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetStreamResponse], error)
@@ -70,18 +71,19 @@ type MessageServiceClient interface {
 	GetByKey(ctx context.Context, in *GetByKeyRequest, opts ...grpc.CallOption) (*GetByKeyResponse, error)
 	// FindTopics names the topics that have a message with an id. It fails as GetByKey does.
 	FindTopics(ctx context.Context, in *FindTopicsRequest, opts ...grpc.CallOption) (*FindTopicsResponse, error)
-	// GetHeads returns id, tag and store time of messages, without bodies. It also reads queues that consumers may not.
+	// Internal. GetHeads returns id, tag and store time of messages, without bodies. It also reads queues that consumers
+	// may not.
 	GetHeads(ctx context.Context, in *GetHeadsRequest, opts ...grpc.CallOption) (*GetHeadsResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error)
-	// FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now. The first
-	// answer comes without a request.
+	// Internal. FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now.
+	// The first answer comes without a request.
 	FollowQueues(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowQueuesRequest, FollowQueuesResponse], error)
-	// ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync calls it,
-	// as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read all
-	// earlier records.
+	// Internal. ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync
+	// calls it, as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read
+	// all earlier records.
 	ExpireLiteQueues(ctx context.Context, in *ExpireLiteQueuesRequest, opts ...grpc.CallOption) (*ExpireLiteQueuesResponse, error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(ctx context.Context, in *SearchOffsetRequest, opts ...grpc.CallOption) (*SearchOffsetResponse, error)
@@ -301,8 +303,9 @@ type MessageServiceServer interface {
 	// come from the archive. UNAVAILABLE with ARCHIVE_UNAVAILABLE: it has not answered within two seconds. That also
 	// holds for GetByOffset and SearchOffset, and says nothing about the node.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
-	// GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of records,
-	// and before a read that fails. Only the failure of the first read is an error. No read waits for the archive.
+	// Internal. GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of
+	// records, and before a read that fails. Only the failure of the first read is an error. No read waits for the
+	// archive.
 	GetMany(context.Context, *GetManyRequest) (*GetManyResponse, error)
 	// GetStream reads a queue from a queue offset and goes on with each new message until the caller ends it.
 	GetStream(*GetStreamRequest, grpc.ServerStreamingServer[GetStreamResponse]) error
@@ -315,18 +318,19 @@ type MessageServiceServer interface {
 	GetByKey(context.Context, *GetByKeyRequest) (*GetByKeyResponse, error)
 	// FindTopics names the topics that have a message with an id. It fails as GetByKey does.
 	FindTopics(context.Context, *FindTopicsRequest) (*FindTopicsResponse, error)
-	// GetHeads returns id, tag and store time of messages, without bodies. It also reads queues that consumers may not.
+	// Internal. GetHeads returns id, tag and store time of messages, without bodies. It also reads queues that consumers
+	// may not.
 	GetHeads(context.Context, *GetHeadsRequest) (*GetHeadsResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error
-	// FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now. The first
-	// answer comes without a request.
+	// Internal. FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now.
+	// The first answer comes without a request.
 	FollowQueues(grpc.BidiStreamingServer[FollowQueuesRequest, FollowQueuesResponse]) error
-	// ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync calls it,
-	// as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read all
-	// earlier records.
+	// Internal. ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync
+	// calls it, as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read
+	// all earlier records.
 	ExpireLiteQueues(context.Context, *ExpireLiteQueuesRequest) (*ExpireLiteQueuesResponse, error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(context.Context, *SearchOffsetRequest) (*SearchOffsetResponse, error)

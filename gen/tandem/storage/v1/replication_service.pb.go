@@ -27,7 +27,7 @@ const (
 type ConfigSyncState int32
 
 const (
-	// The storage's version does not say.
+	// No node sends this value.
 	ConfigSyncState_CONFIG_SYNC_STATE_UNSPECIFIED ConfigSyncState = 0
 	// The storage has no configsync.address.
 	ConfigSyncState_CONFIG_SYNC_STATE_NOT_CONFIGURED ConfigSyncState = 1
@@ -330,24 +330,24 @@ type PromiseRequest struct {
 	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Id of that epoch.
 	Id uint64 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`
-	// ha.required of the caller, by which it confirms puts in that epoch; 0: it is no sync master, or a version that does not say.
+	// ha.required of the caller, by which it confirms puts in that epoch; 0: it is no sync master.
 	Required int32 `protobuf:"varint,9,opt,name=required,proto3" json:"required,omitempty"`
-	// The first epoch of the caller's log. A peer with the log of another group promises nothing (UNRELATED_LOG).
-	// Unset or zero: the caller has none, or its version does not say.
+	// The first epoch of the caller's log. A peer with the log of another group promises nothing (UNRELATED_LOG). Unset
+	// or zero: the caller has none.
 	FirstEpoch *Epoch `protobuf:"bytes,12,opt,name=first_epoch,json=firstEpoch,proto3" json:"first_epoch,omitempty"`
 	// Set by a master without ha.failover, and by a node that is about to be promoted.
 	Claim *Claim `protobuf:"bytes,30,opt,name=claim,proto3" json:"claim,omitempty"`
-	// Unset: the caller knows of no standby, or its version does not say.
+	// Unset: the caller knows of no standby.
 	SiteNote *SiteNote `protobuf:"bytes,90,opt,name=site_note,json=siteNote,proto3" json:"site_note,omitempty"`
-	// Unset: the caller has none, or its version does not say.
+	// Unset: the caller has none.
 	TablesNote *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
 	// The random number of the caller's process, and the gRPC address that it advertises. The peer refuses the call if
-	// another process answers at the listed address. They are unset if the caller's version does not say.
+	// another process answers at the listed address.
 	ProcessId uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	Address   string `protobuf:"bytes,81,opt,name=address,proto3" json:"address,omitempty"`
 	// The caller only asks which process answers here. The peer answers at once, and changes nothing.
 	Identify bool `protobuf:"varint,82,opt,name=identify,proto3" json:"identify,omitempty"`
-	// The peer answers only when it has saved `tables_note`. Version 0.5.0 ignores this, and saves within half a second.
+	// The peer answers only when it has saved `tables_note`.
 	SaveNote bool `protobuf:"varint,21,opt,name=save_note,json=saveNote,proto3" json:"save_note,omitempty"`
 	// The `epochs_digest` of the peer's last answer; 0: none.
 	KnownEpochsDigest uint64 `protobuf:"fixed64,22,opt,name=known_epochs_digest,json=knownEpochsDigest,proto3" json:"known_epochs_digest,omitempty"`
@@ -686,7 +686,7 @@ type PromiseResponse struct {
 	NodeId int64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// The peer's epoch list, oldest first. It is left out if its digest is the request's `known_epochs_digest`.
 	Epochs []*Epoch `protobuf:"bytes,2,rep,name=epochs,proto3" json:"epochs,omitempty"`
-	// Identifies that list; 0: the peer's version does not say.
+	// Identifies that list.
 	EpochsDigest uint64 `protobuf:"fixed64,22,opt,name=epochs_digest,json=epochsDigest,proto3" json:"epochs_digest,omitempty"`
 	// Highest promise the peer holds on disk after this call.
 	PromisedEpoch int64  `protobuf:"varint,3,opt,name=promised_epoch,json=promisedEpoch,proto3" json:"promised_epoch,omitempty"`
@@ -707,9 +707,9 @@ type PromiseResponse struct {
 	FileSize int64 `protobuf:"varint,11,opt,name=file_size,json=fileSize,proto3" json:"file_size,omitempty"`
 	// Whether the peer has no history at all.
 	Empty bool `protobuf:"varint,12,opt,name=empty,proto3" json:"empty,omitempty"`
-	// ha.required of the peer; 0: a version that does not say.
+	// ha.required of the peer.
 	Required int32 `protobuf:"varint,13,opt,name=required,proto3" json:"required,omitempty"`
-	// Unset: it knows nothing, or its version does not say.
+	// Unset: it knows nothing.
 	RequiredInForce *RequiredInForce `protobuf:"bytes,14,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
 	// Unset: ha.failover is off, or the peer's version has none. Such a peer never votes.
 	Ballot *Ballot `protobuf:"bytes,15,opt,name=ballot,proto3" json:"ballot,omitempty"`
@@ -721,19 +721,19 @@ type PromiseResponse struct {
 	SiteNote *SiteNote `protobuf:"bytes,90,opt,name=site_note,json=siteNote,proto3" json:"site_note,omitempty"`
 	// The peer's ha.peers name no other node.
 	WithoutPeers bool `protobuf:"varint,91,opt,name=without_peers,json=withoutPeers,proto3" json:"without_peers,omitempty"`
-	// An end that the peer's log has had on its disk, bytes. Above end_offset, a peer that is not complete has lost bytes.
-	// 0: its version does not say.
+	// An end that the peer's log has had on its disk, bytes. Above end_offset, a peer that is not complete has lost
+	// bytes.
 	HeldOffset int64 `protobuf:"varint,16,opt,name=held_offset,json=heldOffset,proto3" json:"held_offset,omitempty"`
 	// Set by a master that an operator has forced, until all its peers are back: the ids of the nodes that have promised
 	// or followed its epoch, including its own id.
 	Survivors []int64 `protobuf:"varint,17,rep,packed,name=survivors,proto3" json:"survivors,omitempty"`
 	// The later one of the peer's note and the caller's.
 	TablesNote *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
-	// The random number of the peer's process; 0: its version does not say.
+	// The random number of the peer's process.
 	ProcessId uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	// The number of the process that has answered the peer's last call to its witness; 0: none has.
 	WitnessProcessId uint64 `protobuf:"fixed64,81,opt,name=witness_process_id,json=witnessProcessId,proto3" json:"witness_process_id,omitempty"`
-	// The peer's clock, ms since 1970; 0: its version does not say.
+	// The peer's clock, ms since 1970.
 	Clock         int64 `protobuf:"varint,82,opt,name=clock,proto3" json:"clock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1268,7 +1268,7 @@ type FollowRequest struct {
 	ComparedTo int64 `protobuf:"varint,15,opt,name=compared_to,json=comparedTo,proto3" json:"compared_to,omitempty"`
 	// The slave reports what it has flushed, not what it has written.
 	Flushes bool `protobuf:"varint,16,opt,name=flushes,proto3" json:"flushes,omitempty"`
-	// The slave has no archive.url. Releases up to 5 do not say.
+	// The slave has no archive.url.
 	LacksArchive bool `protobuf:"varint,70,opt,name=lacks_archive,json=lacksArchive,proto3" json:"lacks_archive,omitempty"`
 	// Random number of the slave's running process: two that follow as one node are distinguished from one that follows again. 0: unknown.
 	ProcessId uint64 `protobuf:"fixed64,17,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
@@ -1483,7 +1483,7 @@ type FollowResponse struct {
 	Elected bool `protobuf:"varint,15,opt,name=elected,proto3" json:"elected,omitempty"`
 	// The archived past of the log, in the first answer and after each change. Unset: there is nothing new.
 	ArchivedPast *ArchivedPast `protobuf:"bytes,70,opt,name=archived_past,json=archivedPast,proto3" json:"archived_past,omitempty"`
-	// What the upstream knows; unset: nothing, or its version does not say.
+	// What the upstream knows; unset: nothing.
 	RequiredInForce *RequiredInForce `protobuf:"bytes,16,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
 	// The token counts only inside TLS (first answer).
 	Tls           bool `protobuf:"varint,17,opt,name=tls,proto3" json:"tls,omitempty"`

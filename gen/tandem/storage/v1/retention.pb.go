@@ -43,7 +43,7 @@ type RetentionStatus struct {
 	// What was still needed when a full disk last forced a removal: PEER_LACKS, MESSAGES_WAIT or ARCHIVE_LACKS; empty:
 	// nothing was.
 	Overridden string `protobuf:"bytes,8,opt,name=overridden,proto3" json:"overridden,omitempty"`
-	// fileReservedTime; 0: no file is removed for its age. Unset: the node does not report it.
+	// fileReservedTime; 0: no file is removed for its age.
 	MaxAge        *durationpb.Duration `protobuf:"bytes,9,opt,name=max_age,json=maxAge,proto3" json:"max_age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

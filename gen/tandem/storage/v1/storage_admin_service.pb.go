@@ -154,7 +154,7 @@ func (LinkState) EnumDescriptor() ([]byte, []int) {
 type Bottleneck int32
 
 const (
-	// Nothing is far behind, or the node does not report it.
+	// Nothing is far behind.
 	Bottleneck_BOTTLENECK_UNSPECIFIED Bottleneck = 0
 	// The slaves are behind: the link to them is full, or they are slow.
 	Bottleneck_BOTTLENECK_SLAVES Bottleneck = 1
@@ -207,8 +207,8 @@ type StatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The response is to have the node's clock.
 	WithClock bool `protobuf:"varint,1,opt,name=with_clock,json=withClock,proto3" json:"with_clock,omitempty"`
-	// The `epochs_digest` of an earlier status, or 0 at first. The response has no `epochs` if their digest is still this
-	// one. Unset: the response has all epochs, and no digest.
+	// Internal. The `epochs_digest` of an earlier status, or 0 at first. The response has no `epochs` if their digest is
+	// still this one. Unset: the response has all epochs, and no digest.
 	KnownEpochsDigest *uint64 `protobuf:"fixed64,2,opt,name=known_epochs_digest,json=knownEpochsDigest,proto3,oneof" json:"known_epochs_digest,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -869,7 +869,7 @@ type StatusResponse struct {
 	Remedy     string      `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	Watermarks *Watermarks `protobuf:"bytes,8,opt,name=watermarks,proto3" json:"watermarks,omitempty"`
 	Epochs     []*Epoch    `protobuf:"bytes,9,rep,name=epochs,proto3" json:"epochs,omitempty"`
-	// Identifies the list of epochs; 0: the request had no `known_epochs_digest`, or the node makes no digest.
+	// Internal. Identifies the list of epochs; 0: the request had no `known_epochs_digest`, or the node makes no digest.
 	EpochsDigest  uint64         `protobuf:"fixed64,92,opt,name=epochs_digest,json=epochsDigest,proto3" json:"epochs_digest,omitempty"`
 	PromisedEpoch int64          `protobuf:"varint,10,opt,name=promised_epoch,json=promisedEpoch,proto3" json:"promised_epoch,omitempty"`
 	Whole         bool           `protobuf:"varint,11,opt,name=whole,proto3" json:"whole,omitempty"`
@@ -892,12 +892,13 @@ type StatusResponse struct {
 	Damage *KnownDamage `protobuf:"bytes,21,opt,name=damage,proto3" json:"damage,omitempty"`
 	// Unset: the storage runs without a config sync service.
 	TopicTable *TopicTableStatus `protobuf:"bytes,22,opt,name=topic_table,json=topicTable,proto3" json:"topic_table,omitempty"`
-	// Messages that a broker has left waiting in the folder and that this storage cannot deliver. A storage that reports
-	// delivery delivers all of them, and says 0.
+	// Internal. Messages that a broker has left waiting in the folder and that this storage cannot deliver. A storage
+	// that reports delivery delivers all of them, and says 0.
 	WaitingMessages int64 `protobuf:"varint,23,opt,name=waiting_messages,json=waitingMessages,proto3" json:"waiting_messages,omitempty"`
 	// ha.required of those peers that have another one than this node, by node id. On a writable master, as last reported.
 	OtherRequired map[int64]int32 `protobuf:"bytes,24,rep,name=other_required,json=otherRequired,proto3" json:"other_required,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// What the node knows of the values of ha.required that the group goes by. Both are required_acks unless that was changed.
+	// Internal. What the node knows of the values of ha.required that the group goes by. Both are required_acks unless
+	// that was changed.
 	RequiredInForce *RequiredInForce `protobuf:"bytes,25,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
 	// Unset: ha.failover is off.
 	Failover *FailoverStatus `protobuf:"bytes,26,opt,name=failover,proto3" json:"failover,omitempty"`
@@ -914,35 +915,35 @@ type StatusResponse struct {
 	Delivery *DeliveryStatus `protobuf:"bytes,30,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	// Unset: the storage knows of no config sync node beside it.
 	ConfigSync *ConfigSyncStatus `protobuf:"bytes,36,opt,name=config_sync,json=configSync,proto3" json:"config_sync,omitempty"`
-	// Number of nodes in ha.peers, this one included; 0: it has no peers, or its version does not say.
+	// Number of nodes in ha.peers, this one included; 0: it has no peers.
 	GroupSize int32 `protobuf:"varint,37,opt,name=group_size,json=groupSize,proto3" json:"group_size,omitempty"`
-	// The addresses in ha.peers. Empty if it has no peers, or if its version does not say.
+	// The addresses in ha.peers. Empty if it has no peers.
 	Peers []string `protobuf:"bytes,60,rep,name=peers,proto3" json:"peers,omitempty"`
 	// Used bytes of the disk that holds the log; 0: unknown.
 	DiskUsed int64 `protobuf:"varint,38,opt,name=disk_used,json=diskUsed,proto3" json:"disk_used,omitempty"`
 	// On a master whose epoch this process has begun.
 	Succession *Succession `protobuf:"bytes,39,opt,name=succession,proto3" json:"succession,omitempty"`
-	// Identifies the log of the broker group: the id of its first epoch. Groups with the same names differ in it.
-	// 0: the log has never had a message, or the version does not say.
+	// Identifies the log of the broker group: the id of its first epoch. Groups with the same names differ in it. 0: the
+	// log has never had a message.
 	LogId uint64 `protobuf:"fixed64,40,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	// The pairs for which this process is the witness, by broker name.
 	WitnessedPairs []*WitnessedPair `protobuf:"bytes,41,rep,name=witnessed_pairs,json=witnessedPairs,proto3" json:"witnessed_pairs,omitempty"`
 	// Unset: the node cannot deduplicate, and stores every repeat.
 	Dedup *DedupStatus `protobuf:"bytes,42,opt,name=dedup,proto3" json:"dedup,omitempty"`
-	// Unset: no config sync node is known to have led, or the version does not say.
+	// Internal. Unset: no config sync node is known to have led.
 	TablesNote *TablesNote `protobuf:"bytes,45,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
-	// The storage has ha.failover, and serves ReplicationService.NoteTables.
+	// Internal. The storage has ha.failover, and serves ReplicationService.NoteTables.
 	ConfirmsTables bool `protobuf:"varint,81,opt,name=confirms_tables,json=confirmsTables,proto3" json:"confirms_tables,omitempty"`
-	// Unset: the disk will not be full within the hour, or the version does not say.
+	// Unset: the disk will not be full within the hour.
 	DiskForecast *DiskForecast `protobuf:"bytes,46,opt,name=disk_forecast,json=diskForecast,proto3" json:"disk_forecast,omitempty"`
 	// The storage runs within the program `broker`, whose configuration has other names for its keys.
 	InBroker bool `protobuf:"varint,47,opt,name=in_broker,json=inBroker,proto3" json:"in_broker,omitempty"`
-	// Unset: the node knows of no standby, or its version does not say.
+	// Unset: the node knows of no standby.
 	Site *SiteStatus `protobuf:"bytes,90,opt,name=site,proto3" json:"site,omitempty"`
-	// Unset: the node has no archive.url, or is too old to have one. It then uploads nothing as a master, and removes
-	// files of its log whether an archive has them or not.
+	// Unset: the node has no archive.url. It then uploads nothing as a master, and removes files of its log whether an
+	// archive has them or not.
 	Archive *ArchiveStatus `protobuf:"bytes,48,opt,name=archive,proto3" json:"archive,omitempty"`
-	// Unset: the log is not known to have been archived, or the node does not report it.
+	// Unset: the log is not known to have been archived.
 	ArchivedPast *ArchivedPast `protobuf:"bytes,70,opt,name=archived_past,json=archivedPast,proto3" json:"archived_past,omitempty"`
 	// Set on a node without archive.url whose log has older messages in an archive. Their consumers wait at this node.
 	PastFailure *ArchiveFailure `protobuf:"bytes,71,opt,name=past_failure,json=pastFailure,proto3" json:"past_failure,omitempty"`
@@ -2004,11 +2005,11 @@ type WatchStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time between answers, 100 ms to 1 h; unset: 1 s.
 	Interval *durationpb.Duration `protobuf:"bytes,1,opt,name=interval,proto3" json:"interval,omitempty"`
-	// Set by the config sync node that takes its role from this storage: its own gRPC address, host:port.
+	// Internal. Set by the config sync node that takes its role from this storage: its own gRPC address, host:port.
 	ConfigSyncAddress string `protobuf:"bytes,2,opt,name=config_sync_address,json=configSyncAddress,proto3" json:"config_sync_address,omitempty"`
-	// As in StatusRequest. After the first answer, the digest of the previous answer counts.
+	// Internal. As in StatusRequest. After the first answer, the digest of the previous answer counts.
 	KnownEpochsDigest *uint64 `protobuf:"fixed64,3,opt,name=known_epochs_digest,json=knownEpochsDigest,proto3,oneof" json:"known_epochs_digest,omitempty"`
-	// An answer may leave out the fields that have not changed; see `unchanged_fields`.
+	// Internal. An answer may leave out the fields that have not changed; see `unchanged_fields`.
 	OnlyChanges   bool `protobuf:"varint,4,opt,name=only_changes,json=onlyChanges,proto3" json:"only_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2075,7 +2076,8 @@ func (x *WatchStatusRequest) GetOnlyChanges() bool {
 type WatchStatusResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Status *StatusResponse        `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
-	// The numbers of the fields that `status` leaves out because they have the same values as in the previous status.
+	// Internal. The numbers of the fields that `status` leaves out because they have the same values as in the previous
+	// status.
 	UnchangedFields []int32 `protobuf:"varint,2,rep,packed,name=unchanged_fields,json=unchangedFields,proto3" json:"unchanged_fields,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -3219,8 +3221,8 @@ type Succession struct {
 	Complete bool `protobuf:"varint,2,opt,name=complete,proto3" json:"complete,omitempty"`
 	// This node was the master of that epoch too.
 	SameNode bool `protobuf:"varint,3,opt,name=same_node,json=sameNode,proto3" json:"same_node,omitempty"`
-	// The span of this change of the master, as a W3C traceparent. Config sync's takeover joins that trace. It is empty if
-	// the change was not recorded, or is more than a minute old.
+	// Internal. The span of this change of the master, as a W3C traceparent. Config sync's takeover joins that trace. It
+	// is empty if the change was not recorded, or is more than a minute old.
 	TraceParent   string `protobuf:"bytes,4,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -195,7 +195,7 @@ type ConsultRequest struct {
 	// ha.failoverTimeout of the caller.
 	Timeout *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// The random number of the caller's process, and its address in ha.peers. The witness refuses the call if another
-	// process answers there. They are unset if the caller's version does not say.
+	// process answers there.
 	ProcessId uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	Address   string `protobuf:"bytes,81,opt,name=address,proto3" json:"address,omitempty"`
 	// The other node of the pair has reached this process at that address.
@@ -323,7 +323,7 @@ type ConsultResponse struct {
 	Machine string `protobuf:"bytes,3,opt,name=machine,proto3" json:"machine,omitempty"`
 	// The certificates of the witness that expire within 30 days.
 	ExpiringCertificates []*v1.ExpiringCertificate `protobuf:"bytes,10,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
-	// The random number of the witness's process; 0: its version does not say.
+	// The random number of the witness's process.
 	ProcessId     uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
