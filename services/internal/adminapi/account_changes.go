@@ -71,7 +71,7 @@ func checkFirstSecret(req *adminv1.CreateAccountRequest) error {
 	switch anonymous := req.GetAccount().GetName() == rights.Anonymous; {
 	case anonymous && req.GetSecret() != "":
 		return errdefs.Invalid("secret", "is set, but the account anonymous stands for callers without credentials")
-	case !anonymous && req.GetSecret() == "" && len(req.GetAccount().GetCertificateNames()) == 0:
+	case !anonymous && !req.GetNoSecret() && req.GetSecret() == "" && len(req.GetAccount().GetCertificateNames()) == 0:
 		return errdefs.Invalid("secret", "is empty, and the account has no certificate name")
 	}
 	return nil

@@ -57,7 +57,7 @@ func revocationWarnings(name string, before *config.Account, rules []*config.Rul
 		had[i] = account.Revoke(r.Default, r.Resource, r.Actions)
 	}
 	if before.GetSuper() {
-		all = warning(warnStillAllowed, "name", "the account %s is Super, and may do everything whatever its rules say", name)
+		all = warning(WarnStillAllowed, "name", "the account %s is Super, and may do everything whatever its rules say", name)
 	}
 	identity, hadAny := rights.IdentityOf(account), slices.Contains(had, true)
 	for i, r := range revoked {
@@ -69,7 +69,7 @@ func revocationWarnings(name string, before *config.Account, rules []*config.Rul
 		for j := range account.Rules {
 			left := &account.Rules[j]
 			if actions := stillAllowed(identity, left, r); actions != 0 && !denied[i] { // To lift a denial is to allow.
-				all = append(all, warning(warnStillAllowed, field,
+				all = append(all, warning(WarnStillAllowed, field,
 					"the rule of %s on %v still allows %v; ExplainRight shows what decides", name, left.Resource, actions)...)
 			}
 		}

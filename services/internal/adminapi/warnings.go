@@ -26,10 +26,12 @@ const (
 	warnNoTopic        = "NO_SUCH_TOPIC"
 	warnRulesKept      = "RULES_KEPT"
 	warnStaleEtag      = "STALE_ETAG"
-	warnStillAllowed   = "STILL_ALLOWED"
 	warnTimeInFuture   = "TIME_IN_FUTURE"
 	warnTopicForbidden = "TOPIC_FORBIDDEN"
 )
+
+// WarnStillAllowed is the code of the warning that an account may still do what was revoked.
+const WarnStillAllowed = "STILL_ALLOWED"
 
 const (
 	// warningTime bounds a check that only serves a warning. Its failure is not reported.

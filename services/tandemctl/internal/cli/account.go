@@ -1,21 +1,18 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rights"
@@ -36,62 +33,6 @@ func (a *app) accountCommand() *cobra.Command {
 		a.accountSwitchCommand("disable",
 			"Disable an account and end its open streams, but keep its secret and rules", true),
 		a.accountRotateCommand(), a.accountDeleteCommand(), a.whoAmICommand(), a.accountHeaderCommand())
-}
-
-// withRights calls f with the accounts as the nodes serve them, for the tasks that the admin API lacks.
-func (a *app) withRights(ctx context.Context, f func(*config.Rights) error) error {
-	return a.withCluster(ctx, usingRights(ctx, f))
-}
-
-// withAccountStore calls f with the accounts, also where this machine reaches only a proxy.
-func (a *app) withAccountStore(ctx context.Context, f func(accountStore) error) error {
-	return a.withNodesOrAPI(ctx, usingRights(ctx, func(r *config.Rights) error { return f(r) }),
-		func(api *adminAPI) error { return wrapUsage(f(proxiedAccounts{adminv1.NewAccountServiceClient(api)})) })
-}
-
-func usingRights(ctx context.Context, f func(*config.Rights) error) func(*admin.Cluster) error {
-	return func(c *admin.Cluster) error {
-		r, err := c.Rights(ctx)
-		if err == nil {
-			err = f(r)
-		}
-		return wrapUsage(err)
-	}
-}
-
-// changeRights makes one change, and says whether it made a difference.
-func (a *app) changeRights(ctx context.Context, c *config.RightsChange, done, same string) error {
-	return a.withAccountStore(ctx, func(r accountStore) error {
-		resp, err := r.Change(ctx, &configsyncv1.ChangeRightsRequest{Changes: []*config.RightsChange{c}})
-		switch {
-		case err != nil:
-			return err
-		case len(resp.GetChanged()) > 0 && !resp.GetChanged()[0]:
-			done = same
-		}
-		return a.result(resp, "%s", done)
-	})
-}
-
-// changeSecret makes a change that has a new secret, and shows that. Only the secret goes to stdout.
-func (a *app) changeSecret(ctx context.Context, c *config.RightsChange, secret, done string) error {
-	return a.withAccountStore(ctx, func(r accountStore) error {
-		_, err := r.Change(ctx, &configsyncv1.ChangeRightsRequest{Changes: []*config.RightsChange{c}})
-		switch class := errdefs.ClassOf(err); {
-		case errors.Is(err, config.ErrNotConfirmed) && errdefs.As(err).Meta["refusal"] != "":
-			return err // The unconfirmed change is an earlier one, so this secret is not in effect.
-		case class == errdefs.Unavailable, class == errdefs.DeadlineExceeded, class == errdefs.Canceled:
-			done = "The change may have been made; to repeat it, give this secret to --secret-file."
-		case err != nil:
-			return err
-		}
-		if a.json() {
-			return cmp.Or(err, printJSON(a.out, map[string]string{"account": c.GetAccount(), "secret": secret}))
-		}
-		sayf(a.errOut, "%s The secret is shown only now:\n", done)
-		say(a.out, secret)
-		return err
-	})
 }
 
 // accountFlags are the settings of an account.
@@ -115,6 +56,16 @@ func (f *accountFlags) register(cmd *cobra.Command) {
 		"authenticate clients whose certificate has one of these `names` (URI, DNS name or common name)")
 }
 
+// account returns an account with the settings of the flags.
+func (f *accountFlags) account(name string) *config.Account {
+	return &config.Account{
+		Name: name, Super: f.super, CertificateNames: f.certificates,
+		Quota: &configsyncv1.Quota{
+			SendMessages: f.messages, SendBytes: int64(f.sendBytes), ReceiveBytes: int64(f.receiveBytes),
+		},
+	}
+}
+
 func secretFileFlag(cmd *cobra.Command, file *string) {
 	cmd.Flags().StringVar(file, "secret-file", "",
 		"read the secret from this `file` (- is stdin); by default a secret is generated")
@@ -134,26 +85,21 @@ func (a *app) accountCreateCommand() *cobra.Command {
 			"  tandemctl account create billing --no-secret --certificate-name billing.example.com",
 		Args: oneName("account"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			create := &configsyncv1.CreateAccount{Account: &config.Account{
-				Super: f.super, CertificateNames: f.certificates,
-				Quota: &configsyncv1.Quota{
-					SendMessages: f.messages, SendBytes: int64(f.sendBytes),
-					ReceiveBytes: int64(f.receiveBytes),
-				},
-			}}
-			if noSecret = noSecret || args[0] == rights.Anonymous; noSecret && secretFile != "" {
+			ctx, name := cmd.Context(), args[0]
+			req := &adminv1.CreateAccountRequest{Account: f.account(name), NoSecret: noSecret || name == rights.Anonymous}
+			if req.GetNoSecret() && secretFile != "" {
 				return usagef("--secret-file cannot be used for an account that has no secret")
-			} else if !noSecret {
-				if create.Secret, err = a.secretFrom(secretFile); err != nil {
+			} else if !req.GetNoSecret() {
+				if req.Secret, err = a.secretFrom(secretFile); err != nil {
 					return err
 				}
 			}
-			c := &config.RightsChange{Account: args[0], Change: &configsyncv1.RightsChange_Create{Create: create}}
-			done := "Created the account " + args[0] + "."
-			if noSecret || secretFile != "" {
-				return a.changeRights(cmd.Context(), c, done, "The account "+args[0]+" is there already.")
+			create := func(api accountAPI) (accountChangeResponse, error) { return api.CreateAccount(ctx, req) }
+			done := "Created the account " + name + "."
+			if req.GetNoSecret() || secretFile != "" {
+				return a.changeAccount(ctx, create, done, "The account "+name+" is there already.")
 			}
-			return a.changeSecret(cmd.Context(), c, create.GetSecret(), done)
+			return a.changeSecret(ctx, create, name, req.GetSecret(), done)
 		},
 	}
 	f.register(cmd)
@@ -162,17 +108,12 @@ func (a *app) accountCreateCommand() *cobra.Command {
 	return cmd
 }
 
-func given[T any](cmd *cobra.Command, flag string, value T) *T {
-	if !cmd.Flags().Changed(flag) {
-		return nil
-	}
-	return &value
-}
-
-func (a *app) updateAccount(ctx context.Context, name string, u *configsyncv1.UpdateAccount, did string) error {
-	c := &config.RightsChange{Account: name, Change: &configsyncv1.RightsChange_Update{Update: u}}
-	return a.changeRights(ctx, c, did+" the account "+name+".",
-		"The account "+name+" has these settings already.")
+// updateAccount changes the fields of an account that the paths name.
+func (a *app) updateAccount(ctx context.Context, account *config.Account, paths []string, did string) error {
+	req := &adminv1.UpdateAccountRequest{Account: account, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths}}
+	update := func(api accountAPI) (accountChangeResponse, error) { return api.UpdateAccount(ctx, req) }
+	return a.changeAccount(ctx, update, did+" the account "+account.GetName()+".",
+		"The account "+account.GetName()+" has these settings already.")
 }
 
 func (a *app) accountUpdateCommand() *cobra.Command {
@@ -185,18 +126,19 @@ func (a *app) accountUpdateCommand() *cobra.Command {
 			"  tandemctl account update billing --certificate-name ''   # none",
 		Args: oneName("account"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			u := &configsyncv1.UpdateAccount{
-				Super: given(cmd, "super", f.super), SendMessages: given(cmd, "send-messages", f.messages),
-				SendBytes:    given(cmd, "send-bytes", int64(f.sendBytes)),
-				ReceiveBytes: given(cmd, "receive-bytes", int64(f.receiveBytes)),
+			var paths []string
+			for flag, path := range map[string]string{
+				"super": "super", "certificate-name": "certificate_names", "send-messages": "quota.send_messages",
+				"send-bytes": "quota.send_bytes", "receive-bytes": "quota.receive_bytes",
+			} {
+				if cmd.Flags().Changed(flag) {
+					paths = append(paths, path)
+				}
 			}
-			if cmd.Flags().Changed("certificate-name") {
-				u.CertificateNames = &configsyncv1.CertificateNames{Names: f.certificates}
-			}
-			if u.String() == "" {
+			if len(paths) == 0 {
 				return usagef("name what to change; see %s --help", cmd.CommandPath())
 			}
-			return a.updateAccount(cmd.Context(), args[0], u, "Updated")
+			return a.updateAccount(cmd.Context(), f.account(args[0]), paths, "Updated")
 		},
 	}
 	f.register(cmd)
@@ -208,7 +150,8 @@ func (a *app) accountSwitchCommand(verb, short string, disabled bool) *cobra.Com
 		Use: verb + " NAME", Short: short, Example: "  tandemctl account " + verb + " shop", Args: oneName("account"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			did := strings.ToUpper(verb[:1]) + verb[1:] + "d"
-			return a.updateAccount(cmd.Context(), args[0], &configsyncv1.UpdateAccount{Disabled: &disabled}, did)
+			account := &config.Account{Name: args[0], Disabled: disabled}
+			return a.updateAccount(cmd.Context(), account, []string{"disabled"}, did)
 		},
 	}
 }
@@ -227,31 +170,31 @@ func (a *app) accountRotateCommand() *cobra.Command {
 			"  tandemctl account rotate shop --overlap 0   # the secret has leaked",
 		Args: oneName("account"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			set, timed := &configsyncv1.SetSecret{}, cmd.Flags().Changed("overlap")
-			c := &config.RightsChange{Account: args[0], Change: &configsyncv1.RightsChange_SetSecret{SetSecret: set}}
+			ctx, timed := cmd.Context(), cmd.Flags().Changed("overlap")
+			req := &adminv1.RotateSecretRequest{Name: args[0], Finish: finish}
+			rotate := func(api accountAPI) (accountChangeResponse, error) { return api.RotateSecret(ctx, req) }
 			end := "until `tandemctl account rotate " + shellWord(args[0]) + " --finish`"
 			switch {
 			case finish && (timed || secretFile != ""):
 				return usagef("--finish cannot be combined with --overlap or --secret-file")
 			case finish:
-				return a.changeRights(cmd.Context(), c, "The previous secret of "+args[0]+" has ended.",
+				return a.changeAccount(ctx, rotate, "The previous secret of "+args[0]+" has ended.",
 					args[0]+" has no previous secret.")
 			case overlap < 0:
 				return usagef("--overlap %v is negative", overlap)
 			case overlap > 0:
-				set.Overlap, end = durationpb.New(overlap), "for "+human.Duration(overlap)
+				req.Overlap, end = durationpb.New(overlap), "for "+human.Duration(overlap)
 			case timed:
-				end = "no longer"
+				req.Overlap, end = durationpb.New(0), "no longer"
 			}
-			set.KeepPrevious = !timed || overlap > 0
-			if set.Secret, err = a.secretFrom(secretFile); err != nil {
+			if req.Secret, err = a.secretFrom(secretFile); err != nil {
 				return err
 			}
 			done := fmt.Sprintf("%s has a new secret; the previous one is accepted %s.", args[0], end)
 			if secretFile != "" {
-				return a.changeRights(cmd.Context(), c, done, args[0]+" has this secret already.")
+				return a.changeAccount(ctx, rotate, done, args[0]+" has this secret already.")
 			}
-			return a.changeSecret(cmd.Context(), c, set.GetSecret(), done)
+			return a.changeSecret(ctx, rotate, args[0], req.GetSecret(), done)
 		},
 	}
 	secretFileFlag(cmd, &secretFile)
@@ -271,30 +214,13 @@ func (a *app) accountDeleteCommand() *cobra.Command {
 				args[0]); err != nil {
 				return err
 			}
-			c := &config.RightsChange{
-				Account: args[0],
-				Change:  &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}},
-			}
-			return a.changeRights(cmd.Context(), c, "Deleted the account "+args[0]+".", "There is no account "+args[0]+".")
+			ctx, req := cmd.Context(), &adminv1.DeleteAccountRequest{Name: args[0]}
+			remove := func(api accountAPI) (accountChangeResponse, error) { return api.DeleteAccount(ctx, req) }
+			return a.changeAccount(ctx, remove, "Deleted the account "+args[0]+".", "There is no account "+args[0]+".")
 		},
 	}
 	yesFlag(cmd, &yes)
 	return cmd
-}
-
-// withAccounts calls f with the account that args name, or with all.
-func (a *app) withAccounts(ctx context.Context, args []string, f func([]*config.Account) error) error {
-	return a.withAccountStore(ctx, func(r accountStore) error {
-		name := strings.Join(args, "")
-		all, err := r.List(ctx, name)
-		if err == nil && name != "" && len(all) == 0 {
-			err = rights.ErrNoAccount.With("account", name)
-		}
-		if err != nil {
-			return err
-		}
-		return f(all)
-	})
 }
 
 func (a *app) accountListCommand() *cobra.Command {
@@ -312,8 +238,8 @@ func (a *app) whoAmICommand() *cobra.Command {
 		Use: "whoami", Short: "Show the account that your credentials belong to, with its rules", Args: noArgs,
 		Example: "  tandemctl account whoami",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withAccountStore(cmd.Context(), func(r accountStore) error {
-				me, err := r.WhoAmI(cmd.Context())
+			return a.withAccountAPI(cmd.Context(), func(api accountAPI) error {
+				me, err := api.WhoAmI(cmd.Context(), &adminv1.WhoAmIRequest{})
 				if err != nil {
 					return err
 				}

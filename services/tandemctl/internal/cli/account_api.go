@@ -3,10 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
-
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/fieldmaskpb"
+	"errors"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -14,128 +11,76 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// accountStore is the part of *config.Rights that the admin API has too.
-type accountStore interface {
-	WhoAmI(context.Context) (*config.Identity, error)
-	List(ctx context.Context, name string) ([]*config.Account, error)
-	Explain(context.Context, *configsyncv1.ExplainRightRequest) (*configsyncv1.ExplainRightResponse, error)
-	// Change takes exactly one change, and no dry run.
-	Change(context.Context, *configsyncv1.ChangeRightsRequest) (*configsyncv1.ChangeRightsResponse, error)
-}
+// accountAPI is the admin API's service for accounts and their rules.
+type accountAPI = adminv1.AccountServiceClient
 
-// proxiedAccounts are the accounts as the admin API serves them. Its answers have no version.
-type proxiedAccounts struct{ service adminv1.AccountServiceClient }
-
-// WhoAmI implements accountStore.
-func (p proxiedAccounts) WhoAmI(ctx context.Context) (*config.Identity, error) {
-	resp, err := p.service.WhoAmI(ctx, &adminv1.WhoAmIRequest{})
-	return &config.Identity{Account: resp.GetAccount()}, err
-}
-
-// List implements accountStore.
-func (p proxiedAccounts) List(ctx context.Context, name string) (all []*config.Account, _ error) {
-	if name != "" {
-		resp, err := p.service.GetAccount(ctx, &adminv1.GetAccountRequest{Name: name})
-		if err != nil {
-			return nil, err
-		}
-		return []*config.Account{resp.GetAccount()}, nil
-	}
-	for req := (&adminv1.ListAccountsRequest{PageSize: largestPageSize}); ; {
-		resp, err := p.service.ListAccounts(ctx, req)
-		all, req.PageToken = append(all, resp.GetAccounts()...), resp.GetNextPageToken()
-		if req.GetPageToken() == "" {
-			return all, err
-		}
-	}
-}
-
-// Explain implements accountStore.
-func (p proxiedAccounts) Explain(
-	ctx context.Context, req *configsyncv1.ExplainRightRequest,
-) (*configsyncv1.ExplainRightResponse, error) {
-	resp, err := p.service.ExplainRight(ctx, &adminv1.ExplainRightRequest{
-		Name: req.GetAccount(), Action: req.GetAction(), Resource: req.GetResource(), SourceIp: req.GetSourceIp(),
-	})
-	return &configsyncv1.ExplainRightResponse{
-		Account: cmp.Or(resp.GetName(), req.GetAccount(), "you"), // A proxy of version 0.6.0 names no account.
-		Allowed: resp.GetAllowed(), Rule: resp.GetRule(), Explanation: resp.GetExplanation(), Remedy: resp.GetRemedy(),
-	}, err
-}
-
-// Change implements accountStore.
-func (p proxiedAccounts) Change(
-	ctx context.Context, req *configsyncv1.ChangeRightsRequest,
-) (*configsyncv1.ChangeRightsResponse, error) {
-	resp, err := p.apply(ctx, req.GetChanges()[0])
-	if err != nil {
-		return nil, err
-	}
-	return &configsyncv1.ChangeRightsResponse{Changed: []bool{resp.GetChanged()}}, nil
-}
+// accountChange is a call that changes one account.
+type accountChange func(accountAPI) (accountChangeResponse, error)
 
 // accountChangeResponse is the answer to any change of an account.
 type accountChangeResponse interface{ GetChanged() bool }
 
-func (p proxiedAccounts) apply(ctx context.Context, c *config.RightsChange) (accountChangeResponse, error) {
-	switch name := c.GetAccount(); {
-	case c.GetCreate() != nil:
-		account := proto.CloneOf(c.GetCreate().GetAccount())
-		account.Name = name
-		req := &adminv1.CreateAccountRequest{Account: account, Secret: c.GetCreate().GetSecret()}
-		return p.service.CreateAccount(ctx, req)
-	case c.GetUpdate() != nil:
-		return p.service.UpdateAccount(ctx, accountUpdateRequest(name, c.GetUpdate()))
-	case c.GetSetSecret() != nil:
-		return p.service.RotateSecret(ctx, rotationRequest(name, c.GetSetSecret()))
-	case c.GetDelete() != nil:
-		return p.service.DeleteAccount(ctx, &adminv1.DeleteAccountRequest{Name: name})
-	case c.GetGrant() != nil:
-		return p.service.GrantRights(ctx, &adminv1.GrantRightsRequest{Name: name, Rules: c.GetGrant().GetRules()})
-	case c.GetRevoke() != nil:
-		return p.revoke(ctx, name, c.GetRevoke())
-	}
-	return nil, errdefs.Invalid("change", "has no counterpart in the admin API")
+// withAccountAPI calls f with the admin API's accounts.
+func (a *app) withAccountAPI(ctx context.Context, f func(accountAPI) error) error {
+	return a.withTables(ctx, func(api *adminAPI) error { return f(adminv1.NewAccountServiceClient(api)) })
 }
 
-func (p proxiedAccounts) revoke(
-	ctx context.Context, name string, rules *configsyncv1.Rules,
-) (*adminv1.RevokeRightsResponse, error) {
-	req := &adminv1.RevokeRightsRequest{Name: name, Rules: rules.GetRules(), LiftDenials: rules.GetLiftDenials()}
-	if rules.GetRules()[0].GetResource() == "" { // It stands for all rules, which the admin API wants listed.
-		resp, err := p.service.GetAccount(ctx, &adminv1.GetAccountRequest{Name: name})
-		if req.Rules, req.LiftDenials = resp.GetAccount().GetRules(), true; len(req.GetRules()) == 0 {
-			return &adminv1.RevokeRightsResponse{}, err
+// changeAccount makes one change. It prints done if that has made a difference, and same otherwise.
+func (a *app) changeAccount(ctx context.Context, change accountChange, done, same string) error {
+	return a.withAccountAPI(ctx, func(api accountAPI) error {
+		resp, err := change(api)
+		if err != nil {
+			return err
 		}
-	}
-	return p.service.RevokeRights(ctx, req)
-}
-
-func accountUpdateRequest(name string, u *configsyncv1.UpdateAccount) *adminv1.UpdateAccountRequest {
-	mask := &fieldmaskpb.FieldMask{}
-	for path, isSet := range map[string]bool{
-		"super": u.Super != nil, "disabled": u.Disabled != nil, "certificate_names": u.CertificateNames != nil,
-		"quota.send_messages": u.SendMessages != nil, "quota.send_bytes": u.SendBytes != nil,
-		"quota.receive_bytes": u.ReceiveBytes != nil,
-	} {
-		if isSet {
-			mask.Paths = append(mask.Paths, path)
+		if !resp.GetChanged() {
+			done = same
 		}
-	}
-	return &adminv1.UpdateAccountRequest{UpdateMask: mask, Account: &config.Account{
-		Name: name, Super: u.GetSuper(), Disabled: u.GetDisabled(), CertificateNames: u.GetCertificateNames().GetNames(),
-		Quota: &configsyncv1.Quota{
-			SendMessages: u.GetSendMessages(), SendBytes: u.GetSendBytes(), ReceiveBytes: u.GetReceiveBytes(),
-		},
-	}}
+		// The JSON has the same form as for `rights import`, which makes several changes.
+		return a.result(&configsyncv1.ChangeRightsResponse{Changed: []bool{resp.GetChanged()}}, "%s", done)
+	})
 }
 
-func rotationRequest(name string, set *configsyncv1.SetSecret) *adminv1.RotateSecretRequest {
-	req := &adminv1.RotateSecretRequest{Name: name, Secret: set.GetSecret(), Overlap: set.GetOverlap()}
-	if set.GetSecret() == "" {
-		req.Finish = true
-	} else if !set.GetKeepPrevious() {
-		req.Overlap = durationpb.New(0)
-	}
-	return req
+// changeSecret makes a change that has a new secret, and shows that. Only the secret goes to stdout.
+func (a *app) changeSecret(ctx context.Context, change accountChange, account, secret, done string) error {
+	return a.withAccountAPI(ctx, func(api accountAPI) error {
+		_, err := change(api)
+		switch class := errdefs.ClassOf(err); {
+		case errors.Is(err, config.ErrNotConfirmed) && errdefs.As(err).Meta["refusal"] != "":
+			return err // The unconfirmed change is an earlier one, so this secret is not in effect.
+		case class == errdefs.Unavailable, class == errdefs.DeadlineExceeded, class == errdefs.Canceled:
+			done = "The change may have been made; to repeat it, give this secret to --secret-file."
+		case err != nil:
+			return err
+		}
+		if a.json() {
+			return cmp.Or(err, printJSON(a.out, map[string]string{"account": account, "secret": secret}))
+		}
+		sayf(a.errOut, "%s The secret is shown only now:\n", done)
+		say(a.out, secret)
+		return err
+	})
+}
+
+// withAccounts calls f with the account that args name, or with all.
+func (a *app) withAccounts(ctx context.Context, args []string, f func([]*config.Account) error) error {
+	return a.withAccountAPI(ctx, func(api accountAPI) error {
+		if len(args) > 0 {
+			resp, err := api.GetAccount(ctx, &adminv1.GetAccountRequest{Name: args[0]})
+			if err != nil {
+				return err
+			}
+			return f([]*config.Account{resp.GetAccount()})
+		}
+		var all []*config.Account
+		for req := (&adminv1.ListAccountsRequest{PageSize: largestPageSize}); ; {
+			resp, err := api.ListAccounts(ctx, req)
+			if err != nil {
+				return err
+			}
+			all, req.PageToken = append(all, resp.GetAccounts()...), resp.GetNextPageToken()
+			if req.GetPageToken() == "" {
+				return f(all)
+			}
+		}
+	})
 }

@@ -44,19 +44,16 @@ func (a *app) withAPI(ctx context.Context, f func(*adminAPI) error) error {
 	return a.withCluster(ctx, func(c *admin.Cluster) error { return withOwnAPI(c, f) })
 }
 
-// withNodesOrAPI is for a command that gets more details from the nodes than from the admin API. It calls viaProxy
-// only if this machine reaches no node of the command's service.
+// withNodesOrAPI is for the searches, for which the storages give the stored bytes and the admin API does not. It calls
+// viaProxy only if this machine reaches no storage.
 func (a *app) withNodesOrAPI(
 	ctx context.Context, direct func(*admin.Cluster) error, viaProxy func(*adminAPI) error,
 ) error {
-	service, proxied := storagesOf, false
-	if a.target.tables {
-		service = configSyncsOf
-	}
+	proxied := false
 	_, err := a.withProxyAPI(ctx, func(api *adminAPI) error {
 		var addresses []string
 		for _, b := range api.brokers {
-			addresses = append(addresses, service(b)...)
+			addresses = append(addresses, b.Storages...)
 		}
 		if _, err := a.describeAny(ctx, addresses, a.nodePatience()); !isUnanswered(err) {
 			return nil

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -11,10 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
 func (a *app) rightsCommand() *cobra.Command {
@@ -83,17 +86,18 @@ func (f *ruleFlags) policyFlag(cmd *cobra.Command) {
 }
 
 // rules checks the flags before any node is called, and describes them.
-func (f *ruleFlags) rules() (*configsyncv1.Rules, string, error) {
+func (f *ruleFlags) rules() ([]*config.Rule, string, error) {
 	if len(f.resources) == 0 {
 		return nil, "", usagef("--resource is missing; write for example --resource Topic:orders")
 	}
 	actions, err := rights.ParseActions(f.actions...)
 	_, sourceErr := rights.ParseSources(f.sources...)
-	all, names := &configsyncv1.Rules{}, []string(nil)
+	var all []*config.Rule
+	var names []string
 	for _, text := range f.resources {
 		on, resourceErr := rights.ParseResource(text)
 		err, names = cmp.Or(err, sourceErr, resourceErr), append(names, on.String())
-		all.Rules = append(all.Rules, &config.Rule{
+		all = append(all, &config.Rule{
 			Resource: on.String(), Actions: actions.Names(), SourceIps: f.sources, Deny: f.deny, DefaultPolicy: f.byDefault,
 		})
 	}
@@ -122,8 +126,9 @@ func (a *app) grantCommand() *cobra.Command {
 			if f.deny {
 				did = "Denied "
 			}
-			c := &config.RightsChange{Account: args[0], Change: &configsyncv1.RightsChange_Grant{Grant: rules}}
-			return a.changeRights(cmd.Context(), c, did+what+" to "+args[0]+".", args[0]+" has that rule already.")
+			ctx, req := cmd.Context(), &adminv1.GrantRightsRequest{Name: args[0], Rules: rules}
+			grant := func(api accountAPI) (accountChangeResponse, error) { return api.GrantRights(ctx, req) }
+			return a.changeAccount(ctx, grant, did+what+" to "+args[0]+".", args[0]+" has that rule already.")
 		},
 	}
 	f.register(cmd)
@@ -149,7 +154,7 @@ func (a *app) revokeCommand() *cobra.Command {
 			"  tandemctl rights revoke shop --all",
 		Args: oneName("account"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			rules, what := &configsyncv1.Rules{Rules: []*config.Rule{{}}}, "all rules"
+			req, what := &adminv1.RevokeRightsRequest{Name: args[0], LiftDenials: lift}, "all rules"
 			if all && len(f.actions)+len(f.resources) > 0 {
 				return usagef("--all cannot be combined with --action or --resource")
 			}
@@ -157,21 +162,15 @@ func (a *app) revokeCommand() *cobra.Command {
 				f.actions = []string{"All"}
 			}
 			if !all {
-				if rules, what, err = f.rules(); err != nil {
+				if req.Rules, what, err = f.rules(); err != nil {
 					return err
 				}
 			}
 			did := "Revoked " + what + " from " + args[0] + "."
-			rules.LiftDenials = lift
 			if lift {
 				did = "Took " + what + " out of the rules of " + args[0] + ", denials included."
 			}
-			c := &config.RightsChange{Account: args[0], Change: &configsyncv1.RightsChange_Revoke{Revoke: rules}}
-			err = a.changeRights(cmd.Context(), c, did, args[0]+" has no such rule; nothing was revoked.")
-			if err == nil {
-				a.warnOfRemaining(cmd, args[0], rules.GetRules())
-			}
-			return err
+			return a.revoke(cmd.Context(), req, did)
 		},
 	}
 	f.register(cmd)
@@ -181,27 +180,25 @@ func (a *app) revokeCommand() *cobra.Command {
 	return cmd
 }
 
-// warnOfRemaining says what an account may still do of what was revoked.
-func (a *app) warnOfRemaining(cmd *cobra.Command, name string, revoked []*config.Rule) {
-	_ = a.withAccounts(cmd.Context(), []string{name}, func(found []*config.Account) error { // the change itself is made
-		if found[0].GetSuper() {
-			sayf(a.errOut, "%s is Super, and may do everything whatever its rules say.\n", name)
-			return nil
-		}
-		for _, r := range revoked {
-			for _, left := range found[0].GetRules() {
-				stem, isPrefix := strings.CutSuffix(left.GetResource(), "*")
-				covers := left.GetResource() == r.GetResource() || isPrefix && strings.HasPrefix(r.GetResource(), stem)
-				had, _ := rights.ParseActions(r.GetActions()...)
-				has, _ := rights.ParseActions(left.GetActions()...)
-				if covers && !left.GetDeny() && had&has != 0 {
-					sayf(a.errOut, "Its rule on %s still allows %v; `tandemctl rights explain` shows what decides.\n",
-						left.GetResource(), had&has)
-				}
+// revoke revokes the rules of a request, or all rules if it has none. It says what the account may still do.
+func (a *app) revoke(ctx context.Context, req *adminv1.RevokeRightsRequest, did string) error {
+	resp := &adminv1.RevokeRightsResponse{}
+	err := a.changeAccount(ctx, func(api accountAPI) (_ accountChangeResponse, err error) {
+		if len(req.GetRules()) == 0 {
+			found, err := api.GetAccount(ctx, &adminv1.GetAccountRequest{Name: req.GetName()})
+			if req.Rules, req.LiftDenials = found.GetAccount().GetRules(), true; len(req.GetRules()) == 0 {
+				return resp, err
 			}
 		}
-		return nil
-	})
+		resp, err = api.RevokeRights(ctx, req)
+		return resp, err
+	}, did, req.GetName()+" has no such rule; nothing was revoked.")
+	for _, w := range resp.GetWarnings() {
+		if resp.GetChanged() || w.GetCode() == adminapi.WarnStillAllowed { // The result has said the rest.
+			a.advise(strings.ReplaceAll(w.GetMessage(), "ExplainRight", "`tandemctl rights explain`"))
+		}
+	}
+	return err
 }
 
 func (a *app) rulesCommand() *cobra.Command {
@@ -249,27 +246,30 @@ func (a *app) printRules(all []*config.Account) error {
 }
 
 func (a *app) explainCommand() *cobra.Command {
-	req := &configsyncv1.ExplainRightRequest{}
+	req := &adminv1.ExplainRightRequest{}
 	cmd := &cobra.Command{
 		Use:     "explain [ACCOUNT]",
 		Short:   "Say whether an account may do something, and by which rule; exit code 1 if not",
 		Example: "  tandemctl rights explain shop --action Pub --resource Topic:orders",
 		Args:    atMostOneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req.Account = strings.Join(args, "")
+			req.Name = strings.Join(args, "")
 			if req.GetAction() == "" || req.GetResource() == "" {
 				return usagef("%s needs --action and --resource", cmd.CommandPath())
 			}
-			return a.withAccountStore(cmd.Context(), func(r accountStore) error {
-				resp, err := r.Explain(cmd.Context(), req)
+			return a.withAccountAPI(cmd.Context(), func(api accountAPI) error {
+				resp, err := api.ExplainRight(cmd.Context(), req)
 				switch {
 				case err != nil:
 				case a.json():
-					err = printJSON(a.out, resp)
+					err = printJSON(a.out, &configsyncv1.ExplainRightResponse{
+						Account: resp.GetName(), Allowed: resp.GetAllowed(), Rule: resp.GetRule(),
+						Explanation: resp.GetExplanation(), Remedy: resp.GetRemedy(),
+					})
 				case resp.GetAllowed():
-					sayf(a.out, "Allowed for %s: %s.\n", resp.GetAccount(), resp.GetExplanation())
+					sayf(a.out, "Allowed for %s: %s.\n", resp.GetName(), resp.GetExplanation())
 				default:
-					sayf(a.out, "Denied to %s: %s.\n", resp.GetAccount(), resp.GetExplanation())
+					sayf(a.out, "Denied to %s: %s.\n", resp.GetName(), resp.GetExplanation())
 					if resp.GetRemedy() != "" {
 						say(a.out, "  ->", resp.GetRemedy())
 					}

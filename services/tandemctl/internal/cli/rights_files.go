@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rights"
@@ -23,6 +24,17 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/aclimport"
 )
+
+// withRights calls f with the accounts as the nodes serve them, because the admin API has no export and no import.
+func (a *app) withRights(ctx context.Context, f func(*config.Rights) error) error {
+	return a.withCluster(ctx, func(c *admin.Cluster) error {
+		r, err := c.Rights(ctx)
+		if err == nil {
+			err = f(r)
+		}
+		return wrapUsage(err)
+	})
+}
 
 func (a *app) rightsExportCommand() *cobra.Command {
 	return &cobra.Command{

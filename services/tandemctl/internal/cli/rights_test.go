@@ -74,6 +74,14 @@ func (n *rightsNode) ChangeRights(
 	return &configsyncv1.ChangeRightsResponse{Changed: []bool{!n.same, false, true}}, grpcx.ToStatus(n.failure)
 }
 
+func (n *rightsNode) ListAccounts(
+	_ context.Context, req *configsyncv1.ListAccountsRequest,
+) (*configsyncv1.ListAccountsResponse, error) {
+	denial := &config.Rule{Resource: "Topic:t", Actions: []string{"Pub"}, Deny: true}
+	account := &config.Account{Name: req.GetName(), Rules: []*config.Rule{denial}}
+	return &configsyncv1.ListAccountsResponse{Accounts: []*config.Account{account}}, nil
+}
+
 func (n *rightsNode) ListProcesses(
 	context.Context, *configsyncv1.ListProcessesRequest,
 ) (*configsyncv1.ListProcessesResponse, error) {
@@ -120,9 +128,10 @@ func TestCommandsAboutAccountsSendTheirChange(t *testing.T) {
 	n := startRightsNode(t)
 	for line, text := range map[string]string{
 		"account create a --secret-file - --super --send-bytes " +
-			"1KiB": `create{secret:"007" account{super:true quota{send_bytes:1024}}}`,
+			"1KiB": `create{secret:"007" account{name:"a" super:true quota{send_bytes:1024}}}`,
 		"account create a --no-secret --certificate-name " +
-			"x,y": `create{account{quota{} certificate_names:["x","y"]}}`,
+			"x,y": `create{account{name:"a" quota{} certificate_names:["x","y"]}}`,
+		"account create a --no-secret":                      `create{account{name:"a" quota{}}}`,
 		"account update a --super=false --send-messages 5k": `update{super:false send_messages:5000}`,
 		"account update a --certificate-name=":              `update{certificate_names{}}`,
 		"account disable a":                                 `update{disabled:true}`,
@@ -139,7 +148,7 @@ func TestCommandsAboutAccountsSendTheirChange(t *testing.T) {
 			`deny:true default_policy:true source_ips:"::1"}}`,
 		"rights revoke a --resource Group:g":               `revoke{rules{resource:"Group:g" actions:"All"}}`,
 		"rights revoke a --resource Group:g --lift-denial": `revoke{rules{resource:"Group:g" actions:"All"} lift_denials:true}`,
-		"rights revoke a --all":                            `revoke{rules{}}`,
+		"rights revoke a --all":                            `revoke{rules{resource:"Topic:t" actions:"Pub" deny:true} lift_denials:true}`,
 	} {
 		want := &config.RightsChange{}
 		testkit.Must(t, prototext.Unmarshal([]byte(`account:"a" `+text), want))
