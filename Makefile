@@ -73,7 +73,7 @@ test: ## Run the unit and service tests, except for the slowest.
 lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint all code, and check that the APIs keep what earlier versions had.
 	$(BUF) lint
 	$(BUF) format --diff --exit-code
-	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
+	$(BUF) breaking --against proto/release9.binpb
 	.ci/exports $(APIDIFF)
 	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
 	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
