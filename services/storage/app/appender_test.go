@@ -91,7 +91,7 @@ func (r *appenderRig) mustAppend(p groupnode.Put) []*client.Result {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), testkit.Patience)
 	defer cancel()
-	results, err := r.Append(ctx, p)
+	results, err := r.Append(ctx, &p)
 	if err != nil || len(results) != len(p.Messages) || results[0].GetStatus() != client.StatusOK {
 		r.t.Fatalf("%v, %v", results, err)
 	}
@@ -134,7 +134,7 @@ func TestAnAppenderNamesWhatItRefuses(t *testing.T) {
 		for field, p := range map[string]groupnode.Put{
 			"message.queue_id": beyond, "message.body": putOf(strings.Repeat("x", int(n.cfg.MaxMessageSize)+1)),
 		} {
-			_, err := r.Append(t.Context(), p)
+			_, err := r.Append(t.Context(), &p)
 			if e := errdefs.As(err); e == nil || e.Class != errdefs.InvalidArgument || e.Field != field {
 				t.Errorf("%s: %v", field, err)
 			}
@@ -164,7 +164,7 @@ func TestAnAppenderKeepsTheTurns(t *testing.T) {
 			}
 			all.Go(func() {
 				defer p.OrderTicket.End()
-				if _, err := r.Append(t.Context(), p); refused != (errdefs.ClassOf(err) == errdefs.InvalidArgument) {
+				if _, err := r.Append(t.Context(), &p); refused != (errdefs.ClassOf(err) == errdefs.InvalidArgument) {
 					t.Errorf("put %d: %v", i, err)
 				}
 			})
@@ -208,7 +208,7 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 		go func() {
 			p := putOf("hung")
 			p.RetryPolicy, p.Messages[0].Properties = groupnode.RetryEvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
-			_, err := r.Append(ctx, p)
+			_, err := r.Append(ctx, &p)
 			ended <- err
 		}()
 		hang.Await()
@@ -247,7 +247,7 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 
 	hang, first := hangInTheLog(t, disk), make(chan error)
 	go func() {
-		_, err := a.Append(t.Context(), putOf("hung"))
+		_, err := a.Append(t.Context(), new(putOf("hung")))
 		first <- err
 	}()
 	hang.Await()
@@ -257,7 +257,7 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 			late.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 				defer cancel()
-				if _, err := a.Append(ctx, putOf("late")); errdefs.ClassOf(err) != errdefs.DeadlineExceeded ||
+				if _, err := a.Append(ctx, new(putOf("late"))); errdefs.ClassOf(err) != errdefs.DeadlineExceeded ||
 					errors.Is(err, client.ErrOutcomeUnknown) {
 					t.Errorf("a put behind it ends with %v", err)
 				}
@@ -268,7 +268,7 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 		if err := <-first; !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, groupnode.ErrReplaced) {
 			t.Errorf("the hung put ends with %v", err)
 		}
-		_, err := a.Append(t.Context(), putOf("elsewhere"))
+		_, err := a.Append(t.Context(), new(putOf("elsewhere")))
 		return err
 	})
 	hang.End()
@@ -308,7 +308,7 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 				lines.Take(turn.Queue{}, p.OrderTicket)
 				go func() {
 					defer p.OrderTicket.End()
-					_, err := a.Append(t.Context(), p)
+					_, err := a.Append(t.Context(), &p)
 					ended <- err
 				}()
 			}
@@ -345,7 +345,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 		for _, p := range puts[:2] {
 			go func() {
 				defer p.OrderTicket.End()
-				_, err := old.Append(t.Context(), p)
+				_, err := old.Append(t.Context(), &p)
 				ended <- err
 			}()
 		}
@@ -354,7 +354,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 
 		soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		if r, err := next.Append(soon, puts[2]); errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+		if r, err := next.Append(soon, &puts[2]); errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
 			t.Errorf("the third put has not waited: %v, %v", r, err)
 		}
 		hang.End()
@@ -378,14 +378,14 @@ func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
 		first.OrderTicket, second.OrderTicket = new(turn.Turn), new(turn.Turn)
 		lines.Take(turn.Queue{}, first.OrderTicket)
 		lines.Take(turn.Queue{}, second.OrderTicket)
-		if results, err := r.Append(t.Context(), first); err != nil || client.Stored(results[0].GetStatus()) {
+		if results, err := r.Append(t.Context(), &first); err != nil || client.Stored(results[0].GetStatus()) {
 			t.Fatalf("%v, %v", results, err)
 		}
 		g[1].start()
 		g[0].awaitSlaves(1)
 		soon, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
-		if results, err := r.Append(soon, second); err == nil {
+		if results, err := r.Append(soon, &second); err == nil {
 			t.Errorf("the second put has not waited: %v", results)
 		}
 		r.mustAppend(first)

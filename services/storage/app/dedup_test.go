@@ -413,7 +413,7 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 		"proxy": func(body string) error {
 			put := putOf(body)
 			put.RetryPolicy = groupnode.RetryEvenIfUnknown
-			_, err := proxy.Append(t.Context(), put)
+			_, err := proxy.Append(t.Context(), &put)
 			return err
 		},
 	}

@@ -40,7 +40,7 @@ func TestTheLargestBatchOfRocketMQIsStored(t *testing.T) {
 				t.Fatalf("message %d: %v", i, result)
 			}
 		}
-		_, err := r.Append(t.Context(), batchOf(topic, most+1, noProperties))
+		_, err := r.Append(t.Context(), new(batchOf(topic, most+1, noProperties)))
 		if e := errdefs.As(err); e == nil || e.Field != "messages" || !strings.Contains(e.Msg, fmt.Sprint(most)) {
 			t.Errorf("one message more: %v", err)
 		}

@@ -28,7 +28,7 @@ func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
 		lines.Take(turn.Queue{}, p.OrderTicket)
 		all.Go(func() {
 			defer p.OrderTicket.End()
-			results, err := r.Append(r.t.Context(), p)
+			results, err := r.Append(r.t.Context(), &p)
 			if err != nil || len(results) != len(p.Messages) {
 				r.t.Errorf("put %d: %v, %v", i, results, err)
 				return

@@ -29,7 +29,7 @@ func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
 			// Puts that a new master has refused are repeated one by one, which can exceed the default timeout.
 			ctx, cancel := context.WithTimeout(r.t.Context(), 2*testkit.Patience)
 			defer cancel()
-			if results, err := r.Append(ctx, p); err != nil || !client.Stored(results[0].GetStatus()) {
+			if results, err := r.Append(ctx, &p); err != nil || !client.Stored(results[0].GetStatus()) {
 				r.t.Errorf("put %d: %v, %v", i, results, err)
 			}
 		})

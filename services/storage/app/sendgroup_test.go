@@ -26,10 +26,13 @@ func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut 
 	r.t.Cleanup(cancel)
 	s := &startedPut{tried: make(chan struct{})}
 	r.PrepareFirstTry(ctx, &p, &s.Try)
-	s.CallerData, p.FirstTry = s, &s.Try
+	s.CallerData = s
 	s.outcome = func() (client.Status, error) {
 		<-s.tried
-		results, err := r.Append(ctx, p)
+		if results, confirmed := r.EndFirstTry(&p, &s.Try); confirmed {
+			return results[0].GetStatus(), nil
+		}
+		results, err := r.Append(ctx, &p)
 		if err != nil {
 			return 0, err
 		}
@@ -84,7 +87,7 @@ func TestASendThatIsTooLargeForTheStreamIsNotStored(t *testing.T) {
 	t.Parallel()
 	n := alone(t, func(c *Config) { c.MaxMessageSize = 1 << 10 }).start().awaitWritable()
 	r := appenderTo(t, n)
-	_, err := r.Append(t.Context(), putOf(strings.Repeat("x", n.cfg.maxReply()+2*requestRoom)))
+	_, err := r.Append(t.Context(), new(putOf(strings.Repeat("x", n.cfg.maxReply()+2*requestRoom))))
 	if errdefs.ReasonOf(err) != grpcx.ReasonMessageTooLarge || n.end64() != 0 {
 		t.Errorf("%v, and the log has %d bytes", err, n.end64())
 	}

@@ -52,7 +52,7 @@ func appendInLine(t *testing.T, a *Appender, count int) []*client.Result {
 		lines.Take(turn.Queue{}, p.OrderTicket)
 		all.Go(func() {
 			defer p.OrderTicket.End()
-			if results, err := a.Append(t.Context(), p); err != nil {
+			if results, err := a.Append(t.Context(), &p); err != nil {
 				t.Errorf("put %d: %v", i, err)
 			} else {
 				firsts[i] = results[0]
@@ -77,7 +77,7 @@ func TestPutsAndBatchesReachTheStorageInOrder(t *testing.T) {
 
 func TestAPutFailsUnstoredAtANodeThatTakesNoSends(t *testing.T) {
 	a, _ := startAppender(t)
-	_, err := a.Append(t.Context(), numberedPut(0))
+	_, err := a.Append(t.Context(), new(numberedPut(0)))
 	if errdefs.ClassOf(err) != errdefs.Unimplemented || errors.Is(err, client.ErrOutcomeUnknown) {
 		t.Errorf("the put ends with %v", err)
 	}
@@ -133,7 +133,7 @@ func TestATracedSendTakesTheSameWay(t *testing.T) {
 	defer span.End()
 	id := span.SpanContext().TraceID().String()
 	for i, ctx := range []context.Context{t.Context(), traced} {
-		if _, err := a.Append(ctx, numberedPut(i)); err != nil || len(storage.sends) != i+1 {
+		if _, err := a.Append(ctx, new(numberedPut(i))); err != nil || len(storage.sends) != i+1 {
 			t.Fatalf("put %d: %v, and the session has got %v", i, err, storage.sends)
 		}
 		send, want := storage.sends[i], ctx == traced
@@ -163,7 +163,7 @@ func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
 	queued := queue()
 	a.SetMaster(master.Addr())
 	l.deliverOutcomes([]sendgroup.Outcome{{SendNumber: 1, Results: []*client.Result{{Status: client.StatusOK}}}})
-	if !sent.EndedWithPutOK() || !errors.Is(queued.err, errNotQueued) || len(a.links) != 0 {
+	if !sent.isConfirmed() || !errors.Is(queued.err, errNotQueued) || len(a.links) != 0 {
 		t.Errorf("the sent try has %v, the queued one has %v, and %d links are left", sent.err, queued.err, len(a.links))
 	}
 }

@@ -9,7 +9,7 @@
 //
 // Sends have one way to the log, whether they are traced, repeated or batches. Each try of a put joins the queue of a
 // link, whose goroutine hands all that has gathered to the storage as one group (package sendgroup). A first try needs
-// no goroutine of its own (Appender.StartFirstTries).
+// no goroutine of its own (Appender.StartFirstTries), and only a put whose first try has failed goes on in Append.
 //
 // What this package does not do: it checks no rights, as a proxy is a node and checks its own clients. It leaves the
 // search for nodes to pkg/client.

@@ -24,7 +24,7 @@ func TestASendIsNotForbiddenWhileABrokerGroupIsUnknown(t *testing.T) {
 		}
 		topic, err := c.TopicForSend(t.Context(), "orders")
 		if err == nil {
-			_, _, err = c.Send(t.Context(), topic, Batch{})
+			_, _, err = c.Send(t.Context(), topic, new(Batch))
 		}
 		if !errors.Is(err, errNoAnswer) {
 			t.Errorf("got %v", err)

@@ -74,27 +74,20 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 // lastTryTimeout is the timeout of a put at a broker group that is known to have no master, in case one has just come.
 const lastTryTimeout = 250 * time.Millisecond
 
-// PrepareFirstTry fills in the first try of a put, and returns false if the batch is too large for that. The caller
-// then starts the try by DataPath.Start, and calls Put when it has ended.
-func (b *Broker) PrepareFirstTry(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
-	batch.EnsurePutID()
-	if put := batch.toPut(batch.retryPolicy(), queue); b.DataPath.PrepareFirstTry(ctx, &put, first) {
-		batch.FirstTry = first
+// Put stores a batch in its queue at the broker group. It waits for a master, unless there has been none for longer
+// than an election takes, or the sender can go to another broker group.
+func (b *Broker) Put(ctx context.Context, batch *Batch, elsewhere bool) ([]*client.Result, error) {
+	retries := node.RetryEvenIfUnknown
+	if batch.Timed {
+		retries = node.RetryWhileNotStored
 	}
-	return batch.FirstTry != nil
-}
-
-// Put stores a batch in a queue of the broker group. It waits for a master, unless there has been none for longer than
-// an election takes, or the sender can go to another broker group.
-func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
-	retries := batch.retryPolicy()
 	if b.Down() && (elsewhere || b.InLongOutage()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lastTryTimeout)
 		defer cancel()
 		retries = node.NoRetry
 	}
-	results, err := b.put(ctx, retries, queue, batch)
+	results, err := b.put(ctx, retries, batch)
 	switch {
 	case err == nil || !b.Down() || IsFinalOutcome(nil, err) || isTopicRefusal(err):
 		return results, err
@@ -123,11 +116,9 @@ func IsQueueRefusal(err error) bool {
 
 // DivertBatch stores a batch in another broker group than the one that the client has chosen. It is for a client that
 // would not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
-func (c *Cluster) DivertBatch(
-	ctx context.Context, t Topic, from *Broker, queue int32, batch Batch,
-) ([]*client.Result, error) {
+func (c *Cluster) DivertBatch(ctx context.Context, t Topic, from *Broker, batch *Batch) ([]*client.Result, error) {
 	t.QueueDatas = slices.DeleteFunc(slices.Clone(t.QueueDatas), func(s QueueData) bool { return s.Broker == from })
-	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(queue, 0)), batch)
+	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(batch.QueueID, 0)), batch)
 	if err == nil && client.Stored(results[0].GetStatus()) {
 		c.divertedOneWaySends.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
 	}

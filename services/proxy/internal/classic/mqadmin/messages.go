@@ -297,8 +297,8 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & wire.BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})
-	batch := route.Batch{Messages: []node.Message{half}}
-	results, err := b.StoreBatch(ctx, int32(queueID)%max(data.WriteQueues, 1), batch, false)
+	put := node.Put{Messages: []node.Message{half}, QueueID: int32(queueID) % max(data.WriteQueues, 1)}
+	results, err := b.StoreBatch(ctx, &route.Batch{Put: put}, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
 		err = wire.PutError(results[0])
 	}

@@ -141,7 +141,8 @@ func (x *pendingSend) splitByHome() (parts []*batchPart) {
 	for i, home := range x.homeByMessage {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeQueues.Broker == home.Broker })
 		if at < 0 {
-			batch := route.Batch{SentAsBatch: true, CPUShardKey: x.batch.CPUShardKey, OrderTicket: new(turn.Turn)}
+			batch := x.batch
+			batch.Messages, batch.QueueID, batch.OrderTicket = nil, x.queueAtHome(home), new(turn.Turn)
 			x.takeHomeOrderTicket(home, batch.OrderTicket)
 			at, parts = len(parts), append(parts, &batchPart{homeQueues: home, batch: batch})
 		}
@@ -162,11 +163,11 @@ func (x *pendingSend) storeAtHomes() error {
 	x.putResults = make([]*client.Result, len(x.messages))
 	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
 		defer p.batch.OrderTicket.End()
-		b, queueID := x.conn.Env.Brokers.ByName(p.homeQueues.Name), x.queueAtHome(p.homeQueues)
+		b := x.conn.Env.Brokers.ByName(p.homeQueues.Name)
 		if x.OneWay() {
-			return x.conn.service.putOneWay(x.ctx, b, x.topicRoute, queueID, p.batch, nil)
+			return x.conn.service.putOneWay(x.ctx, b, x.topicRoute, &p.batch, nil)
 		}
-		results, err := b.StoreBatch(x.ctx, queueID, p.batch, false)
+		results, err := b.StoreBatch(x.ctx, &p.batch, false)
 		if err != nil {
 			return err
 		}

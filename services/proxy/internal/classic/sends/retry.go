@@ -51,9 +51,10 @@ func (s *Service) chooseRetryQueue(ctx context.Context, b *brokers.Broker, topic
 }
 
 // storeRetry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it
-// is exhausted. The limit of retries is the client's, and without one the group's.
-func (s *Service) storeRetry(
-	ctx context.Context, c *Conn, b *brokers.Broker, name string, m *client.Message,
+// is exhausted. The limit of retries is the client's, and without one the group's. It fills in the batch, which may
+// already describe the sender.
+func (c *Conn) storeRetry(
+	ctx context.Context, b *brokers.Broker, batch *route.Batch, name string, m *client.Message,
 	exhausted func(limit int64) bool, limit int64,
 ) (*client.Result, error) {
 	group, topic, err := b.EnsureRetryTopic(ctx, name)
@@ -73,14 +74,15 @@ func (s *Service) storeRetry(
 	record.Fit(m.GetProperties())
 	m.Topic = topic
 	if queues := brokers.RetryQueueCount(group); queues > 0 && !exhausted(limit) {
-		return c.putRetry(ctx, b, name, s.chooseRetryQueue(ctx, b, topic, queues), m)
+		batch.QueueID = c.service.chooseRetryQueue(ctx, b, topic, queues)
+		return c.putRetry(ctx, b, batch, name, m)
 	}
 	m.Topic = rocketmq.DeadLetterPrefix + name
 	delete(m.GetProperties(), record.PropertyDelay)
 	if err := b.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
 		return nil, err
 	}
-	return c.putRetry(ctx, b, name, 0, m)
+	return c.putRetry(ctx, b, batch, name, m)
 }
 
 // dropControlProperties removes from a retry message the properties that control a put, except its delay level.
@@ -92,21 +94,21 @@ func dropControlProperties(props map[string]string) {
 // storeClientRetry is storeRetry for a copy that the client has made, whose attempts include the retry that it asks
 // for. The Java client names them only in its first try to send it, so later tries are judged by the delay level. An
 // orderly consumer sends only what it has given up.
-func (s *Service) storeClientRetry(
-	ctx context.Context, c *Conn, b *brokers.Broker, group string, m *client.Message, limit int64,
-) (*client.Result, error) {
+func (x *pendingSend) storeClientRetry() (*client.Result, error) {
+	s, m := x.conn.service, x.messages[0].Proto()
+	group := strings.TrimPrefix(m.GetTopic(), rocketmq.RetryPrefix)
 	level, _ := strconv.ParseInt(m.GetProperties()[record.PropertyDelay], 10, 16) // 0 without one
 	failed := m.GetProperties()[rocketmq.PropertyRetryTopic] != ""
 	if failed && m.GetReconsumeTimes() == 0 && level >= firstRetryLevel {
 		m.ReconsumeTimes = int32(level - firstRetryLevel + 1)
 	}
-	b, err := s.brokerOfOriginal(ctx, m, b)
+	b, err := s.brokerOfOriginal(x.ctx, m, x.broker)
 	if err != nil {
 		return nil, err
 	}
-	return s.storeRetry(ctx, c, b, group, m, func(limit int64) bool {
+	return x.conn.storeRetry(x.ctx, b, &x.batch, group, m, func(limit int64) bool {
 		return int64(m.GetReconsumeTimes()) > limit || failed && s.opts.HasQueueLocks(group)
-	}, limit)
+	}, x.maxAttempts)
 }
 
 // brokerOfOriginal returns the broker group that stores the original of a retry message, if it has a master. Only there
@@ -150,7 +152,7 @@ func (s *Service) brokerOfOriginal(
 // putRetry stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
 // stored and readable is a success, also without a slave.
 func (c *Conn) putRetry(
-	ctx context.Context, b *brokers.Broker, group string, queueID int32, m *client.Message,
+	ctx context.Context, b *brokers.Broker, batch *route.Batch, group string, m *client.Message,
 ) (*client.Result, error) {
 	origin := m.GetProperties()[rocketmq.PropertyRetryTopic]
 	if wire.CheckTopic(origin) != nil {
@@ -159,8 +161,8 @@ func (c *Conn) putRetry(
 	// The copy keeps its message's trace context.
 	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout)
 	defer cancel()
-	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageFromProto(m)}},
-		b.LastCoordinator().StandIn != nil)
+	batch.Messages = []node.Message{sendgroup.MessageFromProto(m)}
+	results, err := b.StoreBatch(put, batch, b.LastCoordinator().StandIn != nil)
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +214,7 @@ func (c *Conn) SendBack(ctx context.Context, r *requests.Request) (wire.Answer, 
 	if err := c.Env.Core.CheckRetry(ctx, r.Caller, group); err != nil {
 		return wire.Answer{}, err
 	}
-	_, err = c.service.storeRetry(ctx, c, b, group, &client.Message{
+	_, err = c.storeRetry(ctx, b, new(route.Batch), group, &client.Message{
 		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & wire.BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
 	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)

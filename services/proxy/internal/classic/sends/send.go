@@ -212,15 +212,14 @@ func (x *pendingSend) findDestination() error {
 
 // prepareBatch gives the messages the form in which they are stored in their topic.
 func (x *pendingSend) prepareBatch() error {
-	if x.isConsumerRetry() {
+	s, first, batch := x.conn.service, &x.messages[0], &x.batch
+	batch.ShardKey, batch.Sender, batch.Unrefusable = x.conn.ID, x.conn, x.MayBeOneWay()
+	if x.isConsumerRetry() { // storeRetry makes its message, and chooses its queue.
 		return nil
 	}
-	s, first, batch := x.conn.service, &x.messages[0], &x.batch
 	x.markForwardedForDedup(x.topicRoute, x.broker, x.messages)
-	*batch = route.Batch{
-		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, CPUShardKey: x.conn.ID,
-		Sender: x.conn, Unrefusable: x.MayBeOneWay(),
-	}
+	batch.Messages, batch.SentAsBatch = x.messages, x.isBatch()
+	batch.QueueID, batch.OrderTicket = x.queueID, &x.orderTicket
 	if x.hasHomeBroker {
 		batch.OrderTicket = &x.homeOrderTicket
 	}
@@ -234,7 +233,7 @@ func (x *pendingSend) prepareBatch() error {
 	}
 	if batch.HasPriority {
 		data, _ := x.topicRoute.QueuesAt(x.broker.Broker)
-		x.queueID = data.QueueForPriority(batch.Priority)
+		batch.QueueID = data.QueueForPriority(batch.Priority)
 	}
 	if batch.Half {
 		x.conn.client.RememberCaller(x.Caller)
@@ -247,12 +246,11 @@ func (x *pendingSend) prepareBatch() error {
 	return nil
 }
 
-// store puts the batch, and keeps the results unless the send is one-way. It does not wait after a confirmed first try.
+// store puts the batch, and keeps the results unless the send is one-way.
 func (x *pendingSend) store() error {
-	s, b := x.conn.service, x.broker
+	s, b, batch := x.conn.service, x.broker, &x.batch
 	if x.isConsumerRetry() {
-		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
-		result, err := s.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
+		result, err := x.storeClientRetry()
 		x.putResults = []*client.Result{result}
 		return err
 	}
@@ -260,32 +258,32 @@ func (x *pendingSend) store() error {
 		return x.storeAtHomes()
 	}
 	if x.OneWay() {
-		return s.putOneWay(x.ctx, b, x.topicRoute, x.queueID, x.batch, x.chosenBrokerErr)
+		return s.putOneWay(x.ctx, b, x.topicRoute, batch, x.chosenBrokerErr)
 	}
 	err := x.chosenBrokerErr
 	if err == nil {
-		x.putResults, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topicRoute.CanSendElsewhere(b.Broker))
+		x.putResults, err = b.StoreBatch(x.ctx, batch, b.Down() && x.topicRoute.CanSendElsewhere(b.Broker))
 	}
-	if !route.IsFinalOutcome(x.putResults, err) && x.MayBeOneWay() && !isPinnedToQueue(x.batch) &&
+	if !route.IsFinalOutcome(x.putResults, err) && x.MayBeOneWay() && !isPinnedToQueue(batch) &&
 		x.topicRoute.CanSendElsewhere(b.Broker) {
-		x.putResults, err = s.storeAtOtherBroker(x.ctx, b, x.topicRoute, x.queueID, x.batch)
+		x.putResults, err = s.storeAtOtherBroker(x.ctx, b, x.topicRoute, batch)
 	}
 	return err
 }
 
 // isPinnedToQueue reports whether a batch should fail rather than go to another broker group.
-func isPinnedToQueue(batch route.Batch) bool {
+func isPinnedToQueue(batch *route.Batch) bool {
 	return batch.Half || batch.Messages[0].Property(propGoShardingKey) != ""
 }
 
 // storeAtOtherBroker stores a batch in another broker group, even if the time of its request is over.
 func (s *Service) storeAtOtherBroker(
-	ctx context.Context, b *brokers.Broker, t route.Topic, queueID int32, batch route.Batch,
+	ctx context.Context, b *brokers.Broker, t route.Topic, batch *route.Batch,
 ) ([]*client.Result, error) {
 	batch.OrderTicket.End()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requests.Timeout)
 	defer cancel()
-	results, err := s.env.Core.DivertBatch(ctx, t, b.Broker, queueID, batch)
+	results, err := s.env.Core.DivertBatch(ctx, t, b.Broker, batch)
 	if err == nil {
 		b.CountSent(results)
 	}
@@ -298,21 +296,21 @@ const oneWayTries = 3
 // putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What b cannot take, or refuses,
 // goes to another broker group where the topic allows that; else it waits for b's next master.
 func (s *Service) putOneWay(
-	ctx context.Context, b *brokers.Broker, t route.Topic, queueID int32, batch route.Batch, refusal error,
+	ctx context.Context, b *brokers.Broker, t route.Topic, batch *route.Batch, refusal error,
 ) error {
 	results, err := []*client.Result(nil), refusal
 	batch.EnsurePutID()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
-		if batch.FirstTry.IsUnclaimed() || refusal == nil && (!spared || !b.Down()) {
-			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
+		if batch.AwaitsAppend() || refusal == nil && (!spared || !b.Down()) {
+			if results, err = b.StoreBatch(ctx, batch, false); route.IsFinalOutcome(results, err) {
 				break
 			}
 			batch.RecordOutcome(results, err)
 			batch.OrderTicket.Repeat()
 		}
 		if spared {
-			results, err = s.storeAtOtherBroker(ctx, b, t, queueID, batch)
+			results, err = s.storeAtOtherBroker(ctx, b, t, batch)
 			break
 		}
 		if refusal != nil || try == oneWayTries || b.InLongOutage() || s.env.Transport.IsStopping() {

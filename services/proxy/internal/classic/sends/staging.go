@@ -102,7 +102,7 @@ func (c *Conn) beginSend(x *pendingSend) {
 		if x.finish(err) {
 			c.WriteInBackground(true)
 		}
-	case x.broker.PrepareFirstTry(x.ctx, x.queueID, &x.batch, &x.firstPutTry):
+	case x.broker.DataPath.PrepareFirstTry(x.ctx, &x.batch.Put, &x.firstPutTry):
 		x.firstPutTry.CallerData = x
 		c.stagedSends.firstPutTries = append(c.stagedSends.firstPutTries, &x.firstPutTry)
 	default:
@@ -157,16 +157,19 @@ func (c *Conn) StartStagedSends() {
 	g.lastTopic = route.Topic{}
 }
 
-// Tried implements node.TryListener.
+// Tried implements node.TryListener. It answers the confirmed sends, and gives each of the others to a worker.
 func (c *Conn) Tried(tries []*node.Try) {
 	mustWrite := false
 	for _, try := range tries {
 		x := try.CallerData.(*pendingSend) //nolint:errcheck // beginSend has set it.
-		if !try.EndedWithPutOK() {
+		results, confirmed := x.broker.DataPath.EndFirstTry(&x.batch.Put, try)
+		if !confirmed {
 			c.Env.Transport.RunOnWorker(func() { x.runSteps(x.store) })
 			continue
 		}
-		mustWrite = x.finish(x.store()) || mustWrite
+		x.putResults = results
+		x.broker.CountSent(results)
+		mustWrite = x.finish(nil) || mustWrite
 		x.recycle()
 	}
 	if mustWrite {
