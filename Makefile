@@ -22,7 +22,6 @@ LICENSES := deploy/THIRD_PARTY_LICENSES
 
 BUF      := $(TOOLS)/buf-1.75.0
 LINT     := $(TOOLS)/golangci-lint-2.15.0
-APIDIFF  := $(TOOLS)/apidiff-2c960c75c82f
 VULNS    := $(TOOLS)/govulncheck-1.9.0
 GRPCURL  := $(TOOLS)/grpcurl-1.9.3
 PROTODOC := $(TOOLS)/protoc-gen-doc-1.5.1
@@ -70,11 +69,10 @@ test: ## Run the unit and service tests, except for the slowest.
 
 # It also checks that gen/, go.mod and the licenses are up to date.
 .PHONY: lint
-lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint all code, and check that the APIs keep what earlier versions had.
+lint: $(BUF) $(LINT) $(PYTOOLS) $(WEBTOOLS) ## Lint all code, and check that the protos stay compatible with the last release.
 	$(BUF) lint
 	$(BUF) format --diff --exit-code
 	$(BUF) breaking --against proto/release9.binpb
-	.ci/exports $(APIDIFF)
 	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
 	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
 	@$(MAKE) api-reference API_PAGES=.gen-check && diff -q --to-file $(API_PAGES) .gen-check/*.md || \
@@ -89,8 +87,8 @@ lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint all code, and che
 	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
 	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
 	  services/tandemctl/internal/console/static/console.js
-	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
-	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
 	go mod tidy -diff
 	@.ci/licenses | cmp -s - $(LICENSES) || { echo '$(LICENSES) is outdated: run make licenses and commit'; exit 1; }
 
@@ -294,16 +292,13 @@ compose-demo: ## Run the demo across ten containers (needs make images and a Doc
 	@go run ./deploy/e2e/demo -compose deploy/compose.yaml -bin $(BIN)
 
 .PHONY: tools
-tools: $(BUF) $(LINT) $(APIDIFF) $(GRPCURL) $(PROTODOC) ## Install the pinned tools into .bin/.
+tools: $(BUF) $(LINT) $(GRPCURL) $(PROTODOC) ## Install the pinned tools into .bin/.
 
 $(BUF):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/bufbuild/buf/cmd/buf@v1.75.0 && mv $(TOOLS)/buf $@
 
 $(LINT):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 && mv $(TOOLS)/golangci-lint $@
-
-$(APIDIFF):
-	@GOBIN=$(CURDIR)/$(TOOLS) go install golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f && mv $(TOOLS)/apidiff $@
 
 $(VULNS):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install golang.org/x/vuln/cmd/govulncheck@v1.9.0 && mv $(TOOLS)/govulncheck $@

@@ -23,7 +23,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
-// TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there, and the keys that are
+// TestReleasedNames: commands, flags, keys, variables and exit codes of the manual are there, and the keys that are
 // taken from RocketMQ's broker.conf by a table.
 func TestReleasedNames(t *testing.T) {
 	release.KeepService(t, "broker", childVar, defaultConfig())

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there.
+// TestReleasedNames: commands, flags, keys, variables and exit codes of the manual are there.
 func TestReleasedNames(t *testing.T) { release.KeepService(t, "configsync", childVar, defaultConfig()) }
 
 // TestReleasedMetrics: so are the metrics, of a pair with a slave and a name server of RocketMQ's, and of a node that follows a

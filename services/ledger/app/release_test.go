@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
-// TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there.
+// TestReleasedNames: commands, flags, keys, variables and exit codes of the manual are there.
 func TestReleasedNames(t *testing.T) { release.KeepService(t, "ledger", childVar, defaultConfig()) }
 
 // TestReleasedMetrics: so are the metrics, which say to which group they belong.

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
-// TestReleasedNames: flags, keys, variables and exit codes of all releases are there.
+// TestReleasedNames: flags, keys, variables and exit codes of the manual are there.
 func TestReleasedNames(t *testing.T) { release.KeepService(t, "proxy", childVariable, defaultConfig()) }
 
 // TestReleasedMetrics: so are the metrics.

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 )
 
-// TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there.
+// TestReleasedNames: commands, flags, keys, variables and exit codes of the manual are there.
 func TestReleasedNames(t *testing.T) { release.KeepService(t, "storage", childVar, defaultConfig()) }
 
 // startReleased starts the nodes of a release's folders, and returns the first master and the present one.

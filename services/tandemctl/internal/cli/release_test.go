@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 )
 
-// TestReleasedNames: commands and flags, variables and exit codes of all releases are there.
+// TestReleasedNames: commands and flags, variables and exit codes of the manual are there.
 func TestReleasedNames(t *testing.T) {
 	var have []string
 	a := &app{in: strings.NewReader(""), out: io.Discard, errOut: io.Discard, env: func(name string) string {
