@@ -138,6 +138,7 @@ func (s *site) standby(ctx context.Context) []fault {
 	c := s.group(cluster.Services, 2, "ha.masterRole=ASYNC_MASTER")
 	master := c.Nodes[0]
 	master.Set(cluster.Storage, "brokerRole=ASYNC_MASTER")
+	c.Nodes[1].Set(cluster.Storage, "master.address="+c.Addrs[0])
 	s.start(ctx)
 	must.Do(put(ctx, c, topic, 1, nil))
 	return []fault{{"a standby named that does not run", func() {
@@ -145,7 +146,7 @@ func (s *site) standby(ctx context.Context) []fault {
 		master.Set(cluster.Storage, "ha.standby="+c.Addr())
 		restart(master.Storage())
 	}, []string{"TandemStandbyUnusable", "no TandemTwoMasters"}}, {
-		"an unlisted slave forced to be the master, where Prometheus does not see it", func() {
+		"a read replica forced to be the master, where Prometheus does not see it", func() {
 			must.Do(s.prometheus.setTargets(s.namespace, master.Processes()))
 			must.Get(must.Get(c.Client.Admin(c.Addrs[1])).Depose(ctx))
 		}, []string{"TandemTwoMasters"},

@@ -31,7 +31,6 @@ func TestTheStatusOfTwoSites(t *testing.T) {
 		"the standby dr:1 is late":             {[]diagnosis.Storage{finds("STANDBY_LATE")}, false},
 		"UNRELATED_LOG":                        {[]diagnosis.Storage{finds("UNRELATED_LOG")}, false},
 		"lacks the key":                        {[]diagnosis.Storage{finds("STANDBY_KEY_MISSING")}, true},
-		"dr:1 has copied this node":            {[]diagnosis.Storage{finds("STANDBY_NOT_LISTED")}, true},
 		"a:1 and b:1 each take sends":          {[]diagnosis.Storage{master(0, nil), master(1, nil)}, false},
 		"`tandemctl status` at the other site": {[]diagnosis.Storage{cutOff, silent}, false},
 		"Leave them stopped": {
@@ -47,6 +46,16 @@ func TestTheStatusOfTwoSites(t *testing.T) {
 		if s.Healthy() != c.healthy || !strings.Contains(text, says) || strings.Contains(text, "promote") {
 			t.Errorf("healthy: %t, and the findings should say %q:\n%s", s.Healthy(), says, text)
 		}
+	}
+}
+
+func TestAFormerSlaveInTheStatusOfANodeIsNoProblem(t *testing.T) {
+	former := &storagev1.SiteStatus{OtherSite: []*storagev1.RemoteNode{{Address: "dr:1", Reason: "STANDBY_NOT_LISTED"}}}
+	s := admin.StatusOf([]diagnosis.Storage{{Addr: "mq:1", Status: &client.NodeStatus{
+		BrokerName: "b", Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Site: former,
+	}}})
+	if len(s.Problems) != 0 {
+		t.Errorf("the problems are %+v", s.Problems)
 	}
 }
 

@@ -134,6 +134,24 @@ func (s *site) refusesCommands() {
 	}
 }
 
+func TestTheStatusFailsForAStandbyThatListsItself(t *testing.T) {
+	testmark.Heavy(t)
+	t.Parallel()
+	entries := freeNodes(t, 2)
+	var standby *site
+	for i, entry := range entries {
+		file := write(t, "broker.yaml", "nodes: ["+strings.Join(entries[:i+1], ", ")+"]\n")
+		standby = &site{&child{t: t}, entry, t.TempDir(), []string{"-config", file, "-node", entry}}
+		standby.restart()
+	}
+	standby.await("the refusal", func(st *storagev1.StatusResponse) bool { return st.GetReason() == "NOT_LISTED" })
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
+	out, err := exec.CommandContext(t.Context(), ctl, "status", "--addr", standby.address).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "NOT_LISTED") {
+		t.Errorf("the status: %v\n%s", err, out)
+	}
+}
+
 func TestOffsetsFollowTheServingSite(t *testing.T) {
 	testmark.Heavy(t)
 	t.Parallel()

@@ -2,6 +2,7 @@ package app
 
 import (
 	"net"
+	"strings"
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -38,5 +39,28 @@ func TestAnOutsiderConfirmsNothing(t *testing.T) {
 	member.start()
 	if _, err := member.promote(false); err != nil { // two of two less `required`: it knows of nothing that is missing
 		t.Error(err)
+	}
+}
+
+func TestAStandbyThatListsItselfIsRefusedAndKeepsItsData(t *testing.T) {
+	t.Parallel()
+	g := group(t, asyncMaster, 1)
+	master, standby := g[0], g[1]
+	master.cfg.HA.Peers = nil
+	master.start().awaitWritable().put([]byte("before the step"))
+	end := master.end64()
+	standby.start().awaitEnd(end)
+	standby.await("the refusal", func(s *storagev1.StatusResponse) bool {
+		return s.GetReason() == "NOT_LISTED" && strings.Contains(s.GetRemedy(), "ha.standby")
+	})
+	master.halt()
+	if _, err := standby.promote(true); err == nil || !strings.Contains(err.Error(), "ha.standby") {
+		t.Fatalf("the forced promotion: %v", err)
+	}
+
+	standby.halt()
+	standby.cfg.HA.Peers, standby.cfg.HA.Standby = []string{master.cfg.Listen}, []string{standby.cfg.Listen}
+	if _, err := standby.start().promote(true); err != nil || standby.end64() < end {
+		t.Errorf("the declared standby has %d of %d bytes: %v", standby.end64(), end, err)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
-	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
 func (c *Config) siteKeys() standby.Settings {
@@ -80,7 +79,7 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 		return !site.Unlisted && slices.Contains(a.cfg.ownSite(), address) // It has been added as a node since.
 	})
 	if len(a.cfg.HA.Standby)+len(replaced) == 0 && !site.Elsewhere && !site.Unlisted {
-		return a.formerSlaveStatus(site.UnlistedSlave.Address)
+		return nil
 	}
 	out := &storagev1.SiteStatus{
 		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
@@ -102,15 +101,4 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 		})
 	}
 	return out
-}
-
-// formerSlaveStatus names an unlisted slave that has followed this node, unless Status has it among the slaves.
-func (a *app) formerSlaveStatus(address string) *storagev1.SiteStatus {
-	isShown := func(s replication.SlaveStatus) bool {
-		return s.Address == address && (s.State != replication.LinkDisconnected || a.role.State().Role.IsMaster())
-	}
-	if address == "" || slices.ContainsFunc(a.master.Slaves(), isShown) {
-		return nil
-	}
-	return &storagev1.SiteStatus{OtherSite: []*storagev1.RemoteNode{{Address: address, Reason: standby.ReasonNotListed}}}
 }

@@ -83,6 +83,9 @@ func (a *app) status() *storagev1.StatusResponse {
 	if reason != "" && (st.Reason == "" || st.Reason == mastership.ReasonSlave) {
 		out.Reason, out.Remedy = reason, remedy
 	}
+	if remedy := a.role.Sites().RemedyIfNotListed(); remedy != "" && out.GetReason() == mastership.ReasonSlave {
+		out.Reason, out.Remedy = epoch.ReasonNotListed, remedy
+	}
 	mayDiffer := a.cfg.HA.Failover || st.Site().Standby || st.Site().Elsewhere
 	if saved := st.Role.IsMaster(); !mayDiffer && saved != roles[a.cfg.BrokerRole].IsMaster() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
 		is, other := slave, "promote"

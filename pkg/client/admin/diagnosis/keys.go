@@ -13,7 +13,7 @@ var storageKey = regexp.MustCompile(`(^|[^.\w])(ha\.[a-z]\w*|master\.(?:address|
 	`maxMessageSize|maxUnflushedTime|slaveTimeout|syncFlushTimeout)\b`)
 
 // brokerKeys are the keys of a broker from which keys of its storage follow.
-var brokerKeys = map[string]string{"ha.peers": "`nodes`", "ha.witness": "`witness`"}
+var brokerKeys = map[string]string{"ha.peers": "`nodes`", "ha.standby": "`standby`", "ha.witness": "`witness`"}
 
 // InOwnKeys rewrites a text about a storage so that it names the keys as the node's own configuration file has them.
 func InOwnKeys(s *client.NodeStatus, text string) string {

@@ -19,7 +19,7 @@ const ReasonTwoMasters = "TWO_MASTERS"
 // reasonKeyMissing is only a notice, as the key reaches the machines one after the other.
 const reasonKeyMissing = "STANDBY_KEY_MISSING"
 
-// reasonNotListed is only a notice, as no node knows whether such a slave is still wanted.
+// reasonNotListed marks an entry that is no node of the other site, but a slave that the node has once had.
 const reasonNotListed = "STANDBY_NOT_LISTED"
 
 // remoteFaults says in words what a master's reasons mean for a node of the other site.
@@ -42,13 +42,8 @@ func (f *findings) sites(s *client.NodeStatus) {
 	if s.GetInBroker() {
 		key = "the key `standby`"
 	}
-	advice := "if it is a standby, name it in " + key + " on all machines. Until then its loss raises no alert, and " +
-		"the old nodes stop after its promotion only while it reaches them"
 	for _, r := range site.GetOtherSite() {
-		if reason := r.GetReason(); reason == reasonNotListed {
-			f.add(reason, "the slave "+r.GetAddress()+" has copied this node within the last week, and may be lost or "+
-				"follow another node; the broker group does not list it", advice)
-		} else if reason != "" {
+		if reason := r.GetReason(); reason != "" && reason != reasonNotListed {
 			fault := cmp.Or(remoteFaults[reason], "does not copy this master")
 			if reason == "STANDBY_LATE" {
 				fault += fmt.Sprintf(" by %s (%s)", roundedUp(r.GetLag().AsDuration()), human.Size(r.GetLagBytes()))
@@ -56,14 +51,12 @@ func (f *findings) sites(s *client.NodeStatus) {
 			f.add(reason, fmt.Sprintf("%s %s %s: %s", noun, r.GetAddress(), fault, reason), r.GetRemedy())
 		}
 	}
-	if site.GetUndeclared() && !Writable(s) {
-		f.add(reasonKeyMissing, "the broker group does not list this slave", advice)
-	}
 	for _, l := range s.GetSlaves() {
 		confirmsNothing := l.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC && !l.GetInSync() && !l.GetLegacy()
 		listed := len(s.GetPeers()) == 0 || slices.Contains(s.GetPeers(), l.GetAddress())
 		if Writable(s) && site == nil && confirmsNothing && !listed {
-			f.add(reasonKeyMissing, "the broker group does not list its slave "+l.GetAddress(), advice)
+			f.add(reasonKeyMissing, "the broker group does not list its slave "+l.GetAddress(),
+				"if it is a standby, name it in "+key+" on all machines. Until then its loss raises no alert")
 		}
 	}
 	if site.GetDrill() && Writable(s) {

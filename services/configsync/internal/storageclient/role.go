@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
@@ -250,8 +249,6 @@ func isOtherSiteOffline(master *storagev1.StatusResponse) bool {
 	for _, node := range others {
 		switch node.GetReason() {
 		case "", "STANDBY_LATE", "STANDBY_KEY_MISSING", "STANDBY_ARCHIVE_DIFFERS": // It responds, and follows this master.
-			return false
-		case standby.ReasonNotListed: // It may be an ordinary slave, or follow another node.
 			return false
 		}
 	}

@@ -10,9 +10,6 @@ import (
 // NodeID is the default brokerId of a standby. No id that is derived from a list of nodes is as high.
 const NodeID = 1000
 
-// ReasonNotListed marks a slave that has lately followed a node which does not list it. It may be a standby.
-const ReasonNotListed = "STANDBY_NOT_LISTED"
-
 // Settings are a service's settings about the two sites of its group.
 type Settings struct {
 	// ConfigKeyPrefix stands before the names peers, standby and drill in the service's configuration.

@@ -21,6 +21,7 @@ const (
 	// recentRestart is how long before the beginning of a wait a restart counts as a step of such a change.
 	recentRestart = 2 * time.Minute
 	configDiffers = "CONFIG_DIFFERS"
+	notListed     = "NOT_LISTED"
 	rolloutAdvice = "All running nodes are in sync, but their settings differ. Restart the next node with the new " +
 		"settings, the master last.\n"
 	standbyAdvice = "The standby is ignored, and you can restart the next node.\n"
@@ -79,6 +80,16 @@ func (r rollout) dropsStandby() bool {
 	})
 }
 
+// addsNode reports whether a slave that the master does not list is already listed by another node.
+func (r rollout) addsNode() bool {
+	return slices.ContainsFunc(r.running, func(added *client.NodeStatus) bool {
+		return added.GetReason() == notListed && !diagnosis.Writable(added) &&
+			slices.ContainsFunc(r.running, func(s *client.NodeStatus) bool {
+				return s.GetReason() != notListed && slices.Equal(s.GetPeers(), added.GetPeers())
+			})
+	})
+}
+
 // awaitsRestart reports whether the settings differ, and all nodes that stay are in sync with a master.
 func (r rollout) awaitsRestart() bool {
 	master := r.master()
@@ -96,7 +107,8 @@ func (r rollout) awaitsRestart() bool {
 			slices.ContainsFunc(r.running, func(s *client.NodeStatus) bool { return s.GetNodeId() == l.GetNodeId() })
 	}
 	removed := len(r.removed())
-	return master != nil && (removed > 0 || r.dropsStandby() || slices.ContainsFunc(r.running, differs)) &&
+	isChanging := removed > 0 || r.addsNode() || r.dropsStandby() || slices.ContainsFunc(r.running, differs)
+	return master != nil && isChanging &&
 		len(r.running)+removed >= int(master.GetGroupSize()) && !master.GetFailover().GetWitness().GetAlone() &&
 		!slices.ContainsFunc(r.running, lags) && !slices.ContainsFunc(master.GetSlaves(), linkFails)
 }
@@ -137,6 +149,8 @@ func (r rollout) explains(code, address string) bool {
 	switch code {
 	case configDiffers, "NOT_AGREED", "NO_QUORUM", "WITNESS_NEW":
 		return true
+	case notListed:
+		return r.addsNode()
 	case "STANDBY_MISSING":
 		return r.dropsStandby()
 	case "STORAGE_UNREACHABLE":

@@ -23,6 +23,12 @@ func TestWaitEndsWhenOnlyRestartsAreMissing(t *testing.T) {
 		g[0].Status.Slaves = append(g[0].Status.Slaves, &storagev1.SlaveStatus{NodeId: int64(i), Reason: "LINK_CLOSED"})
 	}
 	dropLast := func(g group) { g[1].Status.Peers = peers[:3] }
+	listsItself := func(g group) {
+		g[3].Status.Reason = notListed
+		for _, n := range g[:3] {
+			n.Status.Peers = peers[:3]
+		}
+	}
 	loseStandby := func(g group) {
 		for _, n := range g {
 			n.Status.Site = &storagev1.SiteStatus{}
@@ -35,6 +41,8 @@ func TestWaitEndsWhenOnlyRestartsAreMissing(t *testing.T) {
 	}{
 		"the settings differ":      {differ, true},
 		"a node is removed":        {func(g group) { dropLast(g); down(g, 3) }, true},
+		"a node is added":          {func(g group) { listsItself(g); g[1].Status.Peers = peers }, true},
+		"a standby lists itself":   {listsItself, false},
 		"the standby is removed":   {func(g group) { loseStandby(g); g[1].Status.Site = nil }, true},
 		"the standby is lost":      {func(g group) { loseStandby(g); differ(g) }, false},
 		"the settings are equal":   {func(group) {}, false},

@@ -117,8 +117,8 @@ func (m *Manager) mergePeerTables(
 	return pulled, nil
 }
 
-// isReplacedPeer reports whether a peer is one of the nodes that this node has replaced as a standby which they
-// do not list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that
+// isReplacedPeer reports whether a peer is one of the nodes that this node has replaced as a read replica which they
+// do not list. The storage ignores the epochs of such nodes, so their tables must not count either. A log that
 // version 0.5.0 has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isReplacedPeer(a syncer.PeerStatus, r storageclient.Role) bool {
 	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.HistoryIfMaster) > 0

@@ -9,7 +9,7 @@ import (
 // Reasons about a master outside of a group's ha.peers. The group's nodes never call it, so they neither follow it nor
 // see its epochs.
 const (
-	// ReasonNotListed is the reason of the unlisted master.
+	// ReasonNotListed is the reason of the unlisted master, and of an unlisted slave that lists itself as a member.
 	ReasonNotListed = "NOT_LISTED"
 	// ReasonOtherMaster is the reason of the group's own master, which refuses puts meanwhile.
 	ReasonOtherMaster = "OTHER_MASTER"

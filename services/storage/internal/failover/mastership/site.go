@@ -64,7 +64,6 @@ type localNode interface {
 	stopWrites(reason, remedy string) error
 	stopTask(reason error)
 	dropFollowers(reason error)
-	sortedFollowers() []*follower
 }
 
 // siteState is the part of State that only the SiteController changes.
@@ -227,7 +226,6 @@ func (c *SiteController) decideGeneration(call siteCall, isDrained bool) error {
 
 // reconcile saves the generation, and ends a role that it rules out. The role ends even if the save fails.
 func (c *SiteController) reconcile() error {
-	c.recordUnlistedSlave()
 	st := c.node.State()
 	site := st.site
 	// A standby on an older copy of its folder has no Asked, and cannot know whether the generation was used.

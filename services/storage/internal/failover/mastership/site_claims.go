@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// A slave may follow a group that does not list it, by its own ha.peers or by master.address. The group never calls
-// such a node. So it is promoted by force only, and as master it tells the group of its epoch: the operator has given
-// the group up, and the group's own master refuses puts for as long as these calls come.
+// A read replica follows a group that does not list it, by master.address. The group never calls such a node. So it is
+// promoted by force only, and as master it tells the group of its epoch: the operator has given the group up, and the
+// group's own master refuses puts for as long as these calls come.
 
 const (
 	// divergentMasterTTL is how long a divergent master is remembered after its last call. One call may be lost.
@@ -180,7 +180,10 @@ func (c *SiteController) fetchUpstreamState(ctx context.Context, set peerSet) (h
 
 // checkListedByGroup refuses the promotion of a node that the group would not follow. r is its poll of the peers.
 func (c *SiteController) checkListedByGroup(ctx context.Context, r pollResult) error {
-	const orForce = ". Only where the group is lost for good: stop what is left of it, and force this"
+	orForce := ". Only where the group is lost for good: stop what is left of it, and force this"
+	if c.opts.followsAsMember() {
+		orForce = ". If this node is a standby, name it in ha.standby instead of ha.peers"
+	}
 	for i, h := range r.States {
 		if h.DoesNotList(c.opts.NodeID) {
 			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+

@@ -7,9 +7,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// standbys say how node 3 follows the nodes 0 to 2, which do not list it.
+// standbys say how the read replica 3 follows the nodes 0 to 2, which do not list it.
 var standbys = map[string]func(*node){
-	"by ha.peers":               func(n *node) { n.o.Peers = []string{"0", "1", "2"} },
+	"with the group as peers":   func(n *node) { n.o.Peers, n.o.MasterAddress = []string{"0", "1", "2"}, "0" },
 	"by the master's address":   func(n *node) { n.o.Peers, n.o.MasterAddress = nil, "0" },
 	"by a slave's address":      func(n *node) { n.o.Peers, n.o.MasterAddress = nil, "2" },
 	"with peers of another set": func(n *node) { n.o.Peers, n.o.MasterAddress = []string{"4"}, "0" },
@@ -58,6 +58,58 @@ func TestASlaveThatTheGroupDoesNotListIsNotPromoted(t *testing.T) {
 		if l := c.nodes[0].m.State().Lineage; !c.nodes[0].isWritable() || l.Promised.Number != 1 {
 			t.Errorf("the master was disturbed: %+v", l)
 		}
+	})
+}
+
+func TestAStandbyThatListsItselfTakesOverOnlyOnceItIsDeclared(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, 4)
+		each("012", func(n *node) { n.o.Peers, n.o.AutoFailover = n.o.Peers[:2], true })(c)
+		standby := c.nodes[3]
+		each("0123", (*node).start)(c)
+		c.onlyMaster().put("a|")
+		c.same("a|")
+		c.until("the standby refuses its list", func() bool { return standby.m.Sites().RemedyIfNotListed() != "" })
+		_, err := standby.m.PromoteAndDepose(t.Context())
+		c.refusedFor(epoch.ReasonNotListed, err)
+
+		wait(timeout)
+		each("0123", (*node).kill)(c)
+		standby.start()
+		standby.refusedPromote(true, epoch.ReasonNotListed)
+
+		standby.cleanStop()
+		standby.o.Sites.IsStandby, standby.o.Sites.Remotes, standby.o.Peers = true, standby.o.Peers, nil
+		standby.start()
+		standby.promote(true)
+		standby.put("b|")
+		each("012", (*node).start)(c)
+		wait(5 * timeout)
+		if c.onlyMaster() != standby || standby.log.text() != "a|b|" {
+			t.Errorf("the standby has %q: %+v", standby.log.text(), standby.m.State())
+		}
+	})
+}
+
+func TestANewNodeIsNoLongerRefusedOnceTheGroupListsIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		added := c.nodes[2]
+		each("01", func(n *node) { n.o.Peers = n.o.Peers[:1] })(c)
+		each("012", (*node).start)(c)
+		c.onlyMaster().put("a|")
+		c.same("a|")
+		c.until("the new node refuses its list", func() bool { return added.m.Sites().RemedyIfNotListed() != "" })
+		each("10", func(n *node) {
+			n.cleanStop()
+			n.o.Peers = append(slices.Clone(n.o.Peers), "2")
+			n.start()
+		})(c)
+		c.until("the new node is listed", func() bool { return added.m.Sites().RemedyIfNotListed() == "" })
+		c.onlyMaster()
+		added.promote(false)
+		added.put("b|")
+		c.same("a|b|")
 	})
 }
 

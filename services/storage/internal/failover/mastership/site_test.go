@@ -291,7 +291,7 @@ func TestADrillLeavesTheGroupAlone(t *testing.T) {
 	})
 }
 
-func TestAStandbyWithoutTheKeyKeepsItsGenerationToItself(t *testing.T) {
+func TestAReadReplicaKeepsItsGenerationToItself(t *testing.T) {
 	withStandbys(t, func(t *testing.T, c *cluster, standby *node) {
 		if standby.o.MasterAddress != "2" { // It knows only a slave there.
 			standby.refusedPromote(true, "MASTER_SERVES")
@@ -424,27 +424,6 @@ func TestAStandbyWithTheLogFromBeforeARestoreIsReported(t *testing.T) {
 		master.reportsOfOtherSite(epoch.ReasonUnrelated)
 		if wait(timeout); standby.log.text() != "a|" {
 			t.Errorf("the standby has %q", standby.log.text())
-		}
-	})
-}
-
-func TestALostSlaveThatIsNotListedIsRememberedForAWeek(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		c := newCluster(t, 3)
-		each("01", func(n *node) { n.o.Peers = n.o.Peers[:1] })(c)
-		each("012", (*node).start)(c)
-		master := c.served()
-		c.same(master.log.text())
-		wait(time.Second)
-		each("12", (*node).kill)(c)
-		for _, want := range []string{"2", ""} {
-			master.kill()
-			wait(4 * 24 * time.Hour)
-			master.start()
-			wait(time.Second)
-			if got := master.m.State().Site().UnlistedSlave.Address; got != want {
-				t.Errorf("the master remembers %q, want %q", got, want)
-			}
 		}
 	})
 }

@@ -7,14 +7,30 @@ import (
 
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
-// A standby without ha.standby has the configuration of an ordinary slave. It asks its upstream whether the group lists
-// it, and saves the answer, because there is no node to ask when it is promoted.
+// A slave asks its upstream whether the group lists it, and saves the answer, because there may be no node to ask when it
+// is promoted. An unlisted slave with master.address is a read replica, and may be forced to replace its group. Without
+// master.address it claims to be a member. It copies the log, as a new node does, but is refused until it is listed.
 
 func (o Options) mayBeUnlistedStandby() bool {
 	return o.mayBeStandby() && !o.MasterIsRocketMQ && !o.Sites.hasStandby()
+}
+
+// followsAsMember reports whether the node finds its master among ha.peers, and therefore has to be listed by them.
+func (o Options) followsAsMember() bool { return o.MasterAddress == "" && len(o.Peers) > 0 }
+
+const remedyListsItself = "this node lists itself in ha.peers, and the other nodes do not list it. If it is a new " +
+	"node, add it to their lists and restart them. If it is a standby, remove it from ha.peers, name it in " +
+	"ha.standby on all machines, and restart it first (\"Declare a standby that lists itself\" in the manual). " +
+	"It keeps its data, and can then be promoted"
+
+// RemedyIfNotListed returns what to do if this slave lists itself beside nodes that do not list it, and otherwise "".
+func (c *SiteController) RemedyIfNotListed() string {
+	if st := c.node.State(); st.site.Unlisted && c.opts.followsAsMember() && !st.Role.IsMaster() {
+		return remedyListsItself
+	}
+	return ""
 }
 
 // listedCheckRequest asks a node whether its ha.peers have this one.
@@ -35,16 +51,17 @@ type listedCheckState struct {
 	lag                 lagTracker
 }
 
-// checkListedByUpstream asks once per link whether the upstream lists this node. If not, it measures the copy's age.
+// checkListedByUpstream asks whether the upstream lists this node: once per link, and again while a member is refused.
+// If the upstream does not list it, the node measures the age of its copy.
 func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedCheckState) {
 	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	up := st.Upstream
-	isNew := up.ConnectCount != w.askedAtConnectCount
+	asksForList := up.ConnectCount != w.askedAtConnectCount || st.site.Unlisted && c.opts.followsAsMember()
 	if !c.opts.mayBeUnlistedStandby() || st.Role.IsMaster() || st.upstreamID == epoch.None ||
-		!isNew && !st.site.Unlisted {
+		!asksForList && !st.site.Unlisted {
 		return
 	}
-	if isNew {
+	if asksForList {
 		req = c.listedCheckRequest()
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -54,7 +71,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 		return
 	}
 	c.node.updateState(func(s *State) {
-		if isNew {
+		if asksForList {
 			w.askedAtConnectCount, s.site.Unlisted = up.ConnectCount, c.isUnlistedBy(up.Address, h)
 		}
 		if s.site.Unlisted && h.WritableMaster && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key() {
@@ -63,7 +80,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 	})
 }
 
-// isUnlistedStandby reports whether this node is a standby without ha.standby, by the poll r or else the saved record.
+// isUnlistedStandby reports whether this node copies a group that does not list it, by the poll r or else the saved record.
 func (c *SiteController) isUnlistedStandby(r pollResult) bool {
 	if !c.opts.mayBeUnlistedStandby() {
 		return false
@@ -75,10 +92,13 @@ func (c *SiteController) isUnlistedStandby(r pollResult) bool {
 	return c.node.State().site.Unlisted || slices.ContainsFunc(r.States, omits)
 }
 
-// promoteUnlistedStandby promotes this node in a new generation, and saves the addresses of the nodes it replaces.
+// promoteUnlistedStandby promotes a read replica in a new generation, and saves the addresses of the nodes it replaces.
 func (c *SiteController) promoteUnlistedStandby(
 	ctx context.Context, s epoch.LeadFacts, r pollResult, depose bool,
 ) (PromoteResult, error) {
+	if c.opts.followsAsMember() && !s.Lineage.Role.IsMaster() {
+		return PromoteResult{}, ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("%s", remedyListsItself)
+	}
 	if i := slices.IndexFunc(r.States, isServingMaster); i >= 0 && !depose {
 		return PromoteResult{}, masterServesError(ErrNotPromoted, r.Addresses[i])
 	}
@@ -95,27 +115,4 @@ func (c *SiteController) promoteUnlistedStandby(
 		return PromoteResult{}, err
 	}
 	return c.node.State().promoteResult(), nil
-}
-
-// unlistedSlaveTTL is how long a node remembers an unlisted slave. No configuration says when that slave is given up.
-const unlistedSlaveTTL = 7 * 24 * time.Hour
-
-// recordUnlistedSlave remembers a slave that may be a standby without ha.standby, so that Status still names it after
-// its loss and a restart of this node.
-func (c *SiteController) recordUnlistedSlave() {
-	known := c.node.State().site.UnlistedSlave
-	next := known
-	for _, f := range c.node.sortedFollowers() {
-		if f.unlisted {
-			next = statefile.SeenSlave{Address: f.address, Seen: time.Now().UTC().Truncate(time.Hour)}
-		} else if f.address == next.Address {
-			next = statefile.SeenSlave{}
-		}
-	}
-	if c.opts.Sites.hasStandby() || c.isPeerOrRemote(next.Address) || time.Since(next.Seen) > unlistedSlaveTTL {
-		next = statefile.SeenSlave{}
-	}
-	if next != known {
-		c.node.updateState(func(s *State) { s.site.UnlistedSlave = next })
-	}
 }

@@ -28,14 +28,6 @@ type SiteRecord struct {
 	Replaced []string `json:",omitempty"`
 	// CurrentAt is the last time at which this copy is known to have had all that the master had.
 	CurrentAt time.Time `json:",omitzero"`
-	// UnlistedSlave may be a standby that the group does not know.
-	UnlistedSlave SeenSlave `json:",omitzero"`
-}
-
-// SeenSlave is the address of a slave, and the last hour in which it has followed the node.
-type SeenSlave struct {
-	Address string
-	Seen    time.Time
 }
 
 // ReadSite returns what WriteSite has saved, or the zero value.

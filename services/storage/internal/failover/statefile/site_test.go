@@ -34,3 +34,23 @@ func TestTheRecordOfTheSitesIsAsDescribedAndSurvivesDamage(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestTheRecordsOfAnUnlistedStandbyAndOfItsMasterOpen(t *testing.T) {
+	const flags = `{"Generation":0,"Elsewhere":false,"Joined":false,"Standby":false,"Drill":false,`
+	for text, want := range map[string]SiteRecord{
+		flags + `"Unlisted":true,"Replaced":["mq-0:10911"]}`:                                               {Unlisted: true, Replaced: []string{"mq-0:10911"}},
+		flags + `"Unlisted":false,"UnlistedSlave":{"Address":"dr-0:10911","Seen":"2001-09-09T01:00:00Z"}}`: {},
+	} {
+		f := New(memfs.New(), "root")
+		for _, err := range []error{
+			durable.MkdirAll(f.fsys, f.Dir()), durable.WriteChecked(f.fsys, f.lineagePath+siteSuffix, []byte(text)),
+		} {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, err := f.ReadSite(); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, %v", text, got, err)
+		}
+	}
+}
