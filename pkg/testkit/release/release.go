@@ -15,7 +15,7 @@ import (
 // Release is one that users have.
 type Release struct {
 	Number int
-	Commit string
+	Commit string // Its programs wrote the folders.
 }
 
 // all are the releases, oldest first.
@@ -28,6 +28,7 @@ var all = []Release{
 	{6, "032b49d9"},
 	{7, "388914c0"},
 	{8, "96f5b1d2"},
+	{9, "7c387213"},
 }
 
 // Name is what the files and folders of the release are called: release1.
