@@ -9,9 +9,10 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// A slave asks its upstream whether the group lists it, and saves the answer, because there may be no node to ask when it
-// is promoted. An unlisted slave with master.address is a read replica, and may be forced to replace its group. Without
-// master.address it claims to be a member. It copies the log, as a new node does, but is refused until it is listed.
+// A slave asks its upstream whether the group lists it, and saves the answer, because there may be no node to ask when
+// it is promoted. An unlisted slave with master.address is a read replica, and may be forced to replace its group.
+// Without master.address it claims to be a member. It then copies the log, as a new node must, but it reports a problem
+// and refuses every promotion until it is listed.
 
 func (o Options) mayBeUnlistedStandby() bool {
 	return o.mayBeStandby() && !o.MasterIsRocketMQ && !o.Sites.hasStandby()
@@ -80,7 +81,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 	})
 }
 
-// isUnlistedStandby reports whether this node copies a group that does not list it, by the poll r or else the saved record.
+// isUnlistedStandby reports whether the group does not list this node, by the poll r or else the saved record.
 func (c *SiteController) isUnlistedStandby(r pollResult) bool {
 	if !c.opts.mayBeUnlistedStandby() {
 		return false

@@ -37,9 +37,10 @@ func TestTheRecordOfTheSitesIsAsDescribedAndSurvivesDamage(t *testing.T) {
 
 func TestTheRecordsOfAnUnlistedStandbyAndOfItsMasterOpen(t *testing.T) {
 	const flags = `{"Generation":0,"Elsewhere":false,"Joined":false,"Standby":false,"Drill":false,`
+	const ofStandby = flags + `"Unlisted":true,"Replaced":["mq-0:10911"]}`
+	const ofMaster = flags + `"Unlisted":false,"UnlistedSlave":{"Address":"dr-0:10911","Seen":"2001-09-09T01:00:00Z"}}`
 	for text, want := range map[string]SiteRecord{
-		flags + `"Unlisted":true,"Replaced":["mq-0:10911"]}`:                                               {Unlisted: true, Replaced: []string{"mq-0:10911"}},
-		flags + `"Unlisted":false,"UnlistedSlave":{"Address":"dr-0:10911","Seen":"2001-09-09T01:00:00Z"}}`: {},
+		ofStandby: {Unlisted: true, Replaced: []string{"mq-0:10911"}}, ofMaster: {},
 	} {
 		f := New(memfs.New(), "root")
 		for _, err := range []error{
