@@ -217,7 +217,7 @@ func table() map[string]string {
 		"services/internal/datapath/admission":        "watermark",
 		"services/internal/datapath/lane":             "backoff grpcx grpcx/protosniff gen",
 
-		"services/proxy/internal/filter":  "",
+		"services/proxy/internal/filter":  "rocketmq/record",
 		"services/proxy":                  "own grpcx service",
 		"services/broker":                 "own grpcx service",
 		"services/broker/brokertest":      "services/broker/app services/internal/process/intest service spawn vfs",
@@ -229,9 +229,9 @@ func table() map[string]string {
 
 		// The parts of classic, from the bottom up. The transport must not learn the codes of requests.
 		"services/proxy/internal/classic/transport":   "core grpcx rocketmq/record rocketmq/remoting rocketmq/remoting/frame",
-		"services/proxy/internal/classic/wire":        "classic/transport client client/config core filter gen grpcx/authz rocketmq rocketmq/record rocketmq/remoting/frame route services/internal/datapath/node",
+		"services/proxy/internal/classic/wire":        "classic/transport client filter gen rocketmq rocketmq/record rocketmq/remoting/frame services/internal/datapath/node",
 		"services/proxy/internal/classic/brokers":     "classic/transport classic/wire backoff client client/config client/coordinator core gen grpcx network rocketmq rocketmq/record route services/internal/datapath/node",
-		"services/proxy/internal/classic/requests":    "classic/transport classic/wire classic/brokers access client core grpcx/authz rights rocketmq/remoting/frame route",
+		"services/proxy/internal/classic/requests":    "classic/transport classic/wire classic/brokers access client core grpcx/authz rights rocketmq/remoting/frame route filter client/config rocketmq",
 		"services/proxy/internal/classic/clients":     "classic/transport classic/wire classic/brokers classic/requests access client core gen grpcx rights rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame route",
 		"services/proxy/internal/classic/nameserver":  "classic/wire classic/brokers classic/requests access client/config peers rocketmq rocketmq/remoting/frame route",
 		"services/proxy/internal/classic/mqadmin":     "classic/transport classic/wire classic/brokers classic/requests classic/clients classic/nameserver client client/config core gen grpcx/authz rights rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting rocketmq/remoting/frame route services/internal/datapath/node services/internal/datapath/sendgroup",
@@ -241,7 +241,7 @@ func table() map[string]string {
 		"services/proxy/internal/classic":             "classic/transport classic/wire classic/brokers classic/requests classic/clients classic/nameserver classic/mqadmin classic/sends classic/groups classic/pulls backoff client/coordinator core gen grpcx/authz network peers rights rocketmq/remoting/frame services/internal/datapath/node",
 		"services/proxy/internal/classic/classictest": "classic/transport classic/brokers classic/requests core rocketmq/remoting/frame route",
 
-		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/datapath/node services/internal/datapath/admission",
+		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/datapath/node services/internal/datapath/admission filter",
 		"services/proxy/internal/route":          "services/internal/process/loglevel network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/datapath/node services/internal/datapath/lane services/internal/epochs services/internal/lite/litehome services/internal/datapath/admission",
 		"services/proxy/internal/peers":          "gen route backoff grpcx network",
 		"services/tandemctl":                     "cli",

@@ -20,7 +20,7 @@ func codeOrNoAnswerForGo(r *requests.Request, err error) wire.Code {
 	if r.FromGoClient() {
 		return wire.NoAnswer
 	}
-	return wire.CodeOf(err)
+	return requests.CodeOf(err)
 }
 
 // sendBackErrorCode is codeOrNoAnswerForGo, but lets the Go client give up a message that retention has removed. If its
@@ -37,7 +37,7 @@ func sendBackErrorCode(r *requests.Request, err error) wire.Code {
 // that lookup would be denied too.
 func offsetQueryErrorCode(r *requests.Request, err error) wire.Code {
 	if r.Err != nil || r.WasDenied() {
-		return wire.CodeOf(err)
+		return requests.CodeOf(err)
 	}
 	return wire.Success
 }

@@ -15,7 +15,6 @@ import (
 var (
 	ErrTopicName     = errdefs.New(errdefs.InvalidArgument, "ILLEGAL_TOPIC", "the topic's name is not allowed")
 	ErrGroupName     = errdefs.New(errdefs.InvalidArgument, "ILLEGAL_GROUP", "the group's name is not allowed")
-	ErrFilter        = errdefs.New(errdefs.InvalidArgument, "ILLEGAL_FILTER", "the filter cannot be used")
 	ErrType          = errdefs.New(errdefs.InvalidArgument, "WRONG_MESSAGE_TYPE", "the topic takes another type")
 	ErrForeignHandle = errdefs.New(errdefs.InvalidArgument, "FOREIGN_HANDLE", "the handle is of no broker group")
 	ErrNoMessage     = errdefs.New(errdefs.NotFound, "NO_MESSAGE", "no new message")

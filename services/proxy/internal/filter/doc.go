@@ -22,5 +22,5 @@
 //
 // There is one difference: the constant 0.0, which RocketMQ refuses, is accepted.
 //
-// What this package does not do: tag expressions (a || b), which the storage evaluates.
+// What this package does not do: it evaluates no tag expression (a || b), and only says whether a storage can.
 package filter

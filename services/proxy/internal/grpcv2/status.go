@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -56,7 +57,7 @@ func codeOf(err error) v2.Code {
 		return v2.Code_ILLEGAL_CONSUMER_GROUP
 	case rocketmq.ErrLiteTopicName.Reason:
 		return v2.Code_ILLEGAL_LITE_TOPIC
-	case core.ErrFilter.Reason:
+	case filter.ErrInvalid.Reason:
 		return v2.Code_ILLEGAL_FILTER_EXPRESSION
 	case core.ErrType.Reason:
 		return v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE

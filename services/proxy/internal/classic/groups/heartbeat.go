@@ -110,7 +110,7 @@ func newMember(r *requests.Request, id string, c consumerData) *Member {
 	}
 	slices.SortFunc(c.Subscriptions, func(a, b subscriptionData) int { return cmp.Compare(a.Topic, b.Topic) })
 	for _, data := range c.Subscriptions {
-		if wire.CheckReadTopic(data.Topic) != nil {
+		if requests.CheckReadTopic(data.Topic) != nil {
 			continue
 		}
 		sub := wire.NewSubscription(data.SubString, data.ExpressionType)

@@ -119,7 +119,7 @@ func (c *Conn) lockOrUnlockQueues(ctx context.Context, r *requests.Request, unlo
 	stoppingSince := b.CoordinatorStoppingSince() // The next coordinator's stream clears it, before any report.
 	queues, err := s.lockAtCoordinator(ctx, b, req)
 	stoppingSince = cmp.Or(b.CoordinatorStoppingSince(), stoppingSince)
-	if err != nil && wire.IsTransient(ctx, err) && s.mayRenewLocally(b, req, stoppingSince, time.Now()) {
+	if err != nil && requests.IsTransient(ctx, err) && s.mayRenewLocally(b, req, stoppingSince, time.Now()) {
 		return body.MQSet, nil
 	}
 	if errdefs.ReasonOf(err) == reasonLocksUnknown {

@@ -54,7 +54,7 @@ func (c *Conn) QueryRoute(ctx context.Context, r *requests.Request) (wire.Answer
 	case template && err != nil && routeFailedRecently(&c.routeRequestDeniedAt):
 		fallback = topicWithQueues(1, permReadWrite|permInherit)
 	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
-		return wire.Answer{Code: wire.TopicNotExist, Remark: wire.RemarkOf(err)}, nil
+		return wire.Answer{Code: wire.TopicNotExist, Remark: requests.RemarkOf(err)}, nil
 	case err != nil:
 		c.routeUnknownAt.Store(time.Now().UnixNano())
 		return wire.Answer{}, err
@@ -129,7 +129,7 @@ func (s *Service) TopicForRoute(ctx context.Context, name string) (t route.Topic
 	case name == s.env.ClusterName+wire.ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
-	if err = wire.CheckReadTopic(name); err != nil {
+	if err = requests.CheckReadTopic(name); err != nil {
 		err = route.ErrNoTopic.WithMsg("%v", err)
 	} else {
 		t, err = s.env.Core.TopicForClassicRoute(ctx, name)
@@ -138,7 +138,7 @@ func (s *Service) TopicForRoute(ctx context.Context, name string) (t route.Topic
 	missingWhereKnown := t.IncompleteErr() != nil && slices.ContainsFunc(s.env.Core.Brokers(), t.IsMissingAt)
 	switch {
 	// A consumer asks for its retry topic before its first heartbeat creates that, and again only after 30 s.
-	case wire.IsRetryTopic(name) && (err == nil || (missing || missingWhereKnown) && wire.CheckTopic(name) == nil):
+	case wire.IsRetryTopic(name) && (err == nil || (missing || missingWhereKnown) && requests.CheckTopic(name) == nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
 	case missing && (name == s.env.ClusterName || s.env.Brokers.ByName(name) != nil):
@@ -171,5 +171,5 @@ func (c *Conn) AuthorizeRoute(r *requests.Request) error {
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
 		c.recordDeniedRoute()
 	}
-	return access.InvalidNameOrDenial(err, wire.CheckReadTopic(name))
+	return access.InvalidNameOrDenial(err, requests.CheckReadTopic(name))
 }

@@ -48,7 +48,7 @@ func (p *pull) isPermittedByCache() bool {
 // not answered and the pull may be held for another try.
 func (p *pull) retryChecksAfterOutage(err error) error {
 	s, left := p.conn.service, p.longPollTime-time.Since(p.request.StartedAt)
-	if !wire.IsOutage(err) || left < requests.Timeout || p.interruptionError() != nil || s.shortensLongPolls.Load() {
+	if !requests.IsOutage(err) || left < requests.Timeout || p.interruptionError() != nil || s.shortensLongPolls.Load() {
 		return err
 	}
 	p.conn.LogFailure(p.request.Type.Name, err)
@@ -74,7 +74,7 @@ func (s *Service) recheckReadPermission(p *pull) error {
 	if p.mustNotBlock {
 		return errMustWait
 	}
-	if err := s.checkPullAllowed(s.pullContext(), p); !wire.IsOutage(err) {
+	if err := s.checkPullAllowed(s.pullContext(), p); !requests.IsOutage(err) {
 		return err
 	}
 	return nil

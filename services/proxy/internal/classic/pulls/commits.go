@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 )
 
 const (
@@ -123,7 +122,7 @@ func (cs *offsetCommitter) checkPositions(ctx context.Context, cursors []*cursor
 		}
 		checks.Go(func() error {
 			err := c.checkPosition(ctx)
-			if err != nil && !wire.IsTransient(ctx, err) { // One cursor must not hold up the others.
+			if err != nil && !requests.IsTransient(ctx, err) { // One cursor must not hold up the others.
 				c.conn.LogFailure("Commit", err)
 				c.withPosition((*position.Position).DropPendingCommit)
 				return nil
@@ -201,7 +200,7 @@ func (cs *offsetCommitter) send(ctx context.Context, all []*pendingCommit, durab
 		first.withPosition(func(p *position.Position) {
 			p.ObserveLoweredOffset(first.offset.GetOffset(), resp.GetResetEpoch())
 		})
-	case err == nil, wire.IsTransient(ctx, err):
+	case err == nil, requests.IsTransient(ctx, err):
 		return err
 	case reason == "COORDINATOR_CHANGED", reason == "OFFSET_WAS_RESET" && n == 1:
 		for _, p := range all {

@@ -229,7 +229,7 @@ func (s *Service) readOrPark(p *pull) (wire.Answer, error) {
 	}
 	wait := time.Until(p.pollDeadline)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
-	if p.longPollTime > requests.Timeout && wire.IsOutage(err) {
+	if p.longPollTime > requests.Timeout && requests.IsOutage(err) {
 		p.conn.LogFailure(p.request.Type.Name, err)
 		wait = min(wait, outagePause)
 	} else if waits := p.longPollTime > 0 && (c == wire.PullNotFound || errors.Is(err, errPullNotReady)); !waits {

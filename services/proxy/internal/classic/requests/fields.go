@@ -57,7 +57,7 @@ func (r *Request) OffsetField(name string) int64 { return r.IntField(name, 0, ma
 
 // TopicField reads a required field with the name of a topic.
 func (r *Request) TopicField(name string) string {
-	r.RecordErr(wire.CheckTopic(r.Field(name)))
+	r.RecordErr(CheckTopic(r.Field(name)))
 	return r.Field(name)
 }
 
@@ -69,7 +69,7 @@ func (r *Request) GroupField(name string) string {
 
 // ReadableTopicField is like TopicField, but also accepts the system topic that can only be read.
 func (r *Request) ReadableTopicField(name string) string {
-	r.RecordErr(wire.CheckReadTopic(r.Field(name)))
+	r.RecordErr(CheckReadTopic(r.Field(name)))
 	return r.Field(name)
 }
 

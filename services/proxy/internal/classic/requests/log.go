@@ -33,7 +33,7 @@ func (e *Env) logFailure(what, client string, err error) {
 	if core.Outage(err) {
 		level = slog.LevelInfo
 	}
-	e.logThrottled(core.Outcome{Method: what, Code: wire.CodeOf(err).String()}, client, err, level)
+	e.logThrottled(core.Outcome{Method: what, Code: CodeOf(err).String()}, client, err, level)
 }
 
 // RecordEarlyRefusal measures and logs a refusal that is answered without Conclude, because it must cost little.
@@ -77,7 +77,7 @@ func EndSpan(span trace.Span, a wire.Answer, err error) {
 		attribute.String("network.protocol.name", "remoting"))
 	switch {
 	case err != nil:
-		tracing.Fail(span, wire.CodeOf(err).String(), wire.RemarkOf(err))
+		tracing.Fail(span, CodeOf(err).String(), RemarkOf(err))
 	case a.Code != wire.Success:
 		tracing.Fail(span, a.Code.String(), a.Remark)
 	}

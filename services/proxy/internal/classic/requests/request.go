@@ -52,7 +52,7 @@ func (r *Request) Conclude(a wire.Answer, err error) wire.Answer {
 	switch {
 	case err == nil:
 	case errors.Is(r.Refusal, transport.ErrGoAway):
-		a = wire.Answer{Code: wire.GoAway, Remark: wire.RemarkOf(err)}
+		a = wire.Answer{Code: wire.GoAway, Remark: RemarkOf(err)}
 	default:
 		a = r.Type.errorAnswer(r, err)
 	}

@@ -101,7 +101,7 @@ func (r *Request) authorize(check func(*Request) error) error {
 	}
 	err := check(r)
 	r.accessDenied = err != nil && !errors.Is(err, rights.ErrNotLoaded)
-	if r.accessDenied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // wire.CodeOf would blame the proxy.
+	if r.accessDenied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // CodeOf would blame the proxy.
 		return wire.Refuse(wire.NoPermission, "%s", err.Error())
 	}
 	return err
@@ -118,7 +118,7 @@ func (r *Request) RequireRight(anyOf rights.Action, on rights.Resource) error {
 // AuthorizeTopic is RequireRight for a topic.
 func (r *Request) AuthorizeTopic(anyOf rights.Action, name string) error {
 	if err := r.RequireRight(access.RightForTopic(anyOf, name)); err != nil {
-		return access.InvalidNameOrDenial(err, wire.CheckReadTopic(name))
+		return access.InvalidNameOrDenial(err, CheckReadTopic(name))
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (r *Request) AuthorizedMessageAt(
 		return nil, err
 	}
 	topic := wire.RealTopic(stored)
-	if err := cmp.Or(r.AuthorizeStoredTopic(anyOf, topic, offset), wire.CheckTopic(topic)); err != nil {
+	if err := cmp.Or(r.AuthorizeStoredTopic(anyOf, topic, offset), CheckTopic(topic)); err != nil {
 		return nil, err
 	}
 	if anyOf&rights.Sub != 0 {

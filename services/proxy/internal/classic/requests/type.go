@@ -14,7 +14,7 @@ type Type struct {
 	// Handler is nil for a request that is not supported, and for sends and pulls, which may be answered later.
 	Handler func(context.Context, *Request) (wire.Answer, error)
 	Right   Right
-	// CodeForError chooses the code for an error; nil: wire.CodeOf.
+	// CodeForError chooses the code for an error; nil: CodeOf.
 	CodeForError func(*Request, error) wire.Code
 	// RunsOnReader says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
 	RunsOnReader bool
@@ -40,7 +40,7 @@ func (k *Type) UnsupportedError(code int32) error {
 
 // errorAnswer returns the answer for an error.
 func (k *Type) errorAnswer(r *Request, err error) wire.Answer {
-	a := wire.Answer{Code: wire.CodeOf(err), Remark: wire.RemarkOf(err)}
+	a := wire.Answer{Code: CodeOf(err), Remark: RemarkOf(err)}
 	if k.CodeForError != nil {
 		a.Code = k.CodeForError(r, err)
 	}

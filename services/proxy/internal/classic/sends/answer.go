@@ -96,9 +96,9 @@ func (x *pendingSend) recallHandle() string {
 	return base64.URLEncoding.EncodeToString([]byte(text))
 }
 
-// ErrorCode is wire.CodeOf for a send. All clients retry after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
+// ErrorCode is requests.CodeOf for a send. All clients retry after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
 func ErrorCode(_ *requests.Request, err error) wire.Code {
-	c := wire.CodeOf(err)
+	c := requests.CodeOf(err)
 	switch {
 	case errdefs.ReasonOf(err) == core.ErrTopicName.Reason:
 		return wire.NoPermission

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/admission"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
@@ -129,7 +130,7 @@ func (c *Conn) awaitBodyBudget(b *brokers.Broker, r *sendRequest, size int, give
 }
 
 var overloadedAnswer = wire.Answer{
-	Code: ErrorCode(nil, grpcx.ErrOverloaded), Remark: wire.RemarkOf(grpcx.ErrOverloaded),
+	Code: ErrorCode(nil, grpcx.ErrOverloaded), Remark: requests.RemarkOf(grpcx.ErrOverloaded),
 }
 
 var overloadedHeader = frame.NewTemplate(frame.Command{

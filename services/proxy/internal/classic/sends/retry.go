@@ -135,7 +135,7 @@ func (s *Service) brokerOfOriginal(
 		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
 			cancel()
 		}
-		if ctx.Err() != nil || wire.IsOutage(err) { // Other errors, such as a missing index, would come again.
+		if ctx.Err() != nil || requests.IsOutage(err) { // Other errors, such as a missing index, would come again.
 			return err
 		}
 		return nil
@@ -155,7 +155,7 @@ func (c *Conn) putRetry(
 	ctx context.Context, b *brokers.Broker, batch *route.Batch, group string, m *client.Message,
 ) (*client.Result, error) {
 	origin := m.GetProperties()[rocketmq.PropertyRetryTopic]
-	if wire.CheckTopic(origin) != nil {
+	if requests.CheckTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
 	// The copy keeps its message's trace context.

@@ -204,7 +204,7 @@ func (x *pendingSend) findDestination() error {
 	name := x.messages[0].Topic
 	x.topicRoute, x.queueID, x.chosenBrokerErr = s.resolveSendQueue(x.ctx, x.Caller, x.broker, name,
 		x.queueID, x.autoCreateQueueCount)
-	if x.chosenBrokerErr == nil || x.OneWay() || x.MayBeOneWay() && wire.IsOutage(x.chosenBrokerErr) {
+	if x.chosenBrokerErr == nil || x.OneWay() || x.MayBeOneWay() && requests.IsOutage(x.chosenBrokerErr) {
 		return x.routeToHome()
 	}
 	return x.chosenBrokerErr

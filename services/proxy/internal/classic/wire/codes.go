@@ -1,16 +1,8 @@
 package wire
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"strings"
-
-	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // These are the request codes that are needed outside the table of requests.
@@ -92,53 +84,17 @@ func (c Code) String() string {
 // ErrNotLogged marks the errors that belong to normal operation, and are not logged.
 var ErrNotLogged = errors.New("try again")
 
-// refusalError is an error with a code of the protocol.
-type refusalError struct {
-	code Code
+// RefusalError is an error with a code of the protocol.
+type RefusalError struct {
+	Code Code
 	text string
 }
 
-func (e *refusalError) Error() string { return e.text }
+func (e *RefusalError) Error() string { return e.text }
 
 // Refuse returns an error that the client gets with this code.
 func Refuse(c Code, format string, args ...any) error {
-	return &refusalError{c, fmt.Sprintf(format, args...)}
-}
-
-// RemarkOf returns the text of an error for an answer.
-func RemarkOf(err error) string {
-	return fmt.Sprintf("%.2048s", strings.ToValidUTF8(core.Explain(err), "?"))
-}
-
-// CodeOf returns the code for an error of Refuse or of Tandem's services.
-func CodeOf(err error) Code {
-	if r, ok := errors.AsType[*refusalError](err); ok {
-		return r.code
-	}
-	switch errdefs.ReasonOf(err) {
-	case route.ErrNoTopic.Reason:
-		return TopicNotExist
-	case route.ErrNoGroup.Reason:
-		return GroupNotExist
-	case core.ErrFilter.Reason:
-		return BadSubscription
-	case authz.ErrQuota.Reason:
-		return SystemBusy
-	}
-	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
-		return NoPermission
-	}
-	return SystemError
-}
-
-// IsOutage reports whether a broker group has no node that can answer just now.
-func IsOutage(err error) bool {
-	return err != nil && (core.Outage(err) || errdefs.ReasonOf(err) == config.ErrNoMaster.Reason)
-}
-
-// IsTransient reports whether another try may help.
-func IsTransient(ctx context.Context, err error) bool {
-	return ctx.Err() != nil || IsOutage(err)
+	return &RefusalError{c, fmt.Sprintf(format, args...)}
 }
 
 // Versions of the Java client (RocketMQ: MQVersion).

@@ -6,7 +6,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 const (
@@ -36,25 +35,6 @@ const ReplyTopicSuffix = "_REPLY_TOPIC"
 
 // InnerProducerGroup is the group that every Java client has for its own sends.
 const InnerProducerGroup = "CLIENT_INNER_PRODUCER"
-
-// CheckTopic checks a topic's name. It also accepts the system topics that classic clients write to.
-func CheckTopic(name string) error {
-	if name == TraceTopic || name == "BenchmarkTest" {
-		return nil
-	}
-	if name == rocketmq.RetryPrefix || name == rocketmq.DeadLetterPrefix {
-		return core.ErrTopicName.WithMsg("the topic %s lacks the name of its group", name)
-	}
-	return core.CheckTopic(name)
-}
-
-// CheckReadTopic also accepts the topic of dropped transactions, to which only the storage writes.
-func CheckReadTopic(name string) error {
-	if name == rocketmq.TopicTransactionCheckMax {
-		return nil
-	}
-	return CheckTopic(name)
-}
 
 // IsRetryTopic reports whether a topic holds the retries of a consumer group.
 func IsRetryTopic(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }

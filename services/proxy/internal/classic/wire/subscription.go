@@ -4,13 +4,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
-
-// maxStorageTags is the longest tag expression that a storage takes, in bytes.
-const maxStorageTags = 4096
 
 // Subscription is the filter of one consumer for one topic. Clients check tags again, so a tag filter may pass too
 // much. They do not check SQL92.
@@ -34,15 +29,15 @@ func NewSubscription(expression, kind string) *Subscription {
 			return nil, nil
 		}
 		if kind != "SQL92" {
-			return nil, core.ErrFilter.WithMsg("%.32q is neither TAG nor SQL92", kind)
+			return nil, filter.ErrInvalid.WithMsg("%.32q is neither TAG nor SQL92", kind)
 		}
 		selector, err := filter.Parse(expression)
 		if err != nil {
-			return nil, core.ErrFilter.WithMsg("%v; correct the expression of the subscription", err)
+			return nil, filter.ErrInvalid.WithMsg("%v; correct the expression of the subscription", err)
 		}
 		return selector, nil
 	})
-	if !sub.IsSQL && storageAcceptsTags(expression) {
+	if !sub.IsSQL && filter.StorageTakesTags(expression) {
 		sub.StorageTagFilter = expression
 	}
 	return sub
@@ -68,17 +63,4 @@ func (s *Subscription) MemorySize() int {
 		return filter.Size(s.Expression)
 	}
 	return 16 * len(s.Expression)
-}
-
-// storageAcceptsTags reports whether the storage reads a tag expression as clients do, which trim only ASCII from tags.
-func storageAcceptsTags(expression string) bool {
-	if _, err := record.ParseTagFilter(expression); err != nil || len(expression) > maxStorageTags {
-		return false
-	}
-	for tag := range strings.SplitSeq(expression, "||") {
-		if strings.TrimSpace(tag) != strings.TrimFunc(tag, func(c rune) bool { return c <= ' ' }) {
-			return false
-		}
-	}
-	return strings.ToValidUTF8(expression, "") == expression
 }
