@@ -156,28 +156,36 @@ func (c *conn) startRequest(r *requests.Request) {
 	if r.Code == wire.LockQueues || r.Code == wire.UnlockQueues {
 		c.groups.AssignLockOrder(r)
 	}
-	r.IsToolCommit = r.Type.RunsOnReader && c.pulls.IsToolCommit(r)
-	if (r.Type.RunsOnReader && !r.IsToolCommit) || r.Type.Handler == nil || r.Refusal != nil {
-		if r.Respond(c.server.handle(r)) {
+	serve, runsOnReader := c.handlerOf(r)
+	if runsOnReader || serve == nil || r.Refusal != nil {
+		if r.Respond(c.server.handle(r, serve)) {
 			c.WriteInBackground(r.Refusal != nil)
 		}
 		return
 	}
 	c.Env.Transport.RunOnWorker(func() {
-		if r.Respond(c.server.handle(r)) {
+		if r.Respond(c.server.handle(r, serve)) {
 			c.WriteAfterYield()
 		}
 	})
 }
 
+// handlerOf returns the handler of a request, or nil, and whether the reader may run it.
+func (c *conn) handlerOf(r *requests.Request) (_ handler, runsOnReader bool) {
+	if c.pulls.IsToolCommit(r) {
+		return c.pulls.CommitForTool, false
+	}
+	return r.Type.Handler, r.Type.RunsOnReader
+}
+
 // handle checks the right of a request, and calls its handler.
-func (s *Server) handle(r *requests.Request) (wire.Answer, error) {
+func (s *Server) handle(r *requests.Request, serve handler) (wire.Answer, error) {
 	r.StartedAt = time.Now()
 	k := r.Type
 	switch err := r.Authorize(); {
 	case err != nil:
 		return wire.Answer{}, err
-	case k.Handler == nil:
+	case serve == nil:
 		return wire.Answer{}, k.UnsupportedError(r.Code)
 	case k.IsAdminChange && !s.allowsAdminChanges():
 		return wire.Answer{}, errAdminDisabled(k.TandemctlCommand)
@@ -185,10 +193,10 @@ func (s *Server) handle(r *requests.Request) (wire.Answer, error) {
 	ctx, cancel := requests.NewContext()
 	defer cancel()
 	if !k.IsAdminChange {
-		return k.Handler(ctx, r)
+		return serve(ctx, r)
 	}
 	ctx, span := r.StartAdminChangeSpan(ctx)
-	a, err := k.Handler(ctx, r)
+	a, err := serve(ctx, r)
 	requests.EndSpan(span, a, err)
 	r.Audit(err)
 	return a, err

@@ -21,8 +21,6 @@ type Request struct {
 	Type      *Type
 	Err       error
 	StartedAt time.Time
-	// IsToolCommit says that the request is a tool's commit of an offset, whose handler runs on a worker.
-	IsToolCommit bool
 	// Ticket is the request's place among others that must keep their order, or nil. Finish ends it.
 	Ticket interface{ End() }
 

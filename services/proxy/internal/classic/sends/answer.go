@@ -1,9 +1,7 @@
 package sends
 
 import (
-	"encoding/base64"
 	"slices"
-	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -83,17 +81,6 @@ func optionalTextValue(text string) frame.Value {
 		return frame.Value{}
 	}
 	return frame.Text(text)
-}
-
-// recallHandle returns the handle of a timed message, or "". Clients read the broker group from RocketMQ's form, where
-// the last word is a message id.
-func (x *pendingSend) recallHandle() string {
-	handle := x.putResults[0].GetRecallHandle()
-	if handle == "" {
-		return ""
-	}
-	text := strings.Join([]string{"v1", x.messages[0].Topic, x.broker.Name, "0", handle}, " ")
-	return base64.URLEncoding.EncodeToString([]byte(text))
 }
 
 // ErrorCode is requests.CodeOf for a send. All clients retry after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.

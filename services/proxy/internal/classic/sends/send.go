@@ -3,9 +3,6 @@ package sends
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
-	"errors"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
@@ -14,14 +11,12 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
-	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
@@ -50,14 +45,6 @@ func fieldNamesOf(code int32) *sendFieldNames {
 		return longNames
 	}
 	return shortNames
-}
-
-// Right is the right for a send.
-var Right = requests.Right{
-	Doc: "Pub on the topic; also Create if the send creates the topic",
-	Check: func(r *requests.Request) error {
-		return r.AuthorizeTopic(rights.Pub, r.Field(fieldNamesOf(r.Code).topic))
-	},
 }
 
 // sendRequest is the part of a send that is never reused, as other sends may still look at its ticket.
@@ -348,88 +335,4 @@ func sendOptionsOf(m *node.Message) (w sendOptions) {
 		return true
 	})
 	return w
-}
-
-// resolveSendQueue returns the topic and the queue of a send. The topic is also returned with a refusal.
-func (s *Service) resolveSendQueue(
-	ctx context.Context, who access.Caller, b *brokers.Broker, topic string, queueID int32, queues int64,
-) (route.Topic, int32, error) {
-	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueueCount(data) }
-	t, data, err := b.QueueData(ctx, topic, fits)
-	if errors.Is(err, route.ErrNoTopic) && (s.opts.AutoCreateTopics || topic == b.Name) {
-		if err = who.AutoCreateTopic(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
-			t, data, err = b.QueueData(ctx, topic, fits)
-		}
-	}
-	switch {
-	case err != nil:
-	case data.RefusesSends():
-		err = route.ErrBrokerPermission.With("broker", b.Name)
-	case t.AcceptingQueueCount(data) == 0, queueID < 0 && data.Config.GetWriteQueues() == 0:
-		err = wire.Refuse(wire.NoPermission, "the topic may not be written; %s", t.WriteRemedy())
-	case !fits(t, data):
-		err = wire.Refuse(wire.NotAvailable, "the topic %s has no write queue %d", topic, queueID)
-	case queueID < 0:
-		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueueCount(data)),
-			max(data.Config.GetReadQueues(), 1)))
-	}
-	return t, queueID, err
-}
-
-// createTopic creates a topic at b. A topic that no broker group has is created in the others too, or the client's
-// next route would have only the first.
-func (s *Service) createTopic(ctx context.Context, b *brokers.Broker, t route.Topic, topic string, asked int64) error {
-	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
-		return b.EnsureTopic(ctx, topic, 1)
-	}
-	if s.env.Core.IsBrokerRetiring(ctx, b.Broker) {
-		return wire.Refuse(wire.NotAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
-	}
-	queues := s.opts.DefaultQueueCount
-	if asked > 0 {
-		queues = int32(min(asked, int64(queues)))
-	}
-	return cmp.Or(route.DoAll(s.brokers, func(other *brokers.Broker) error {
-		if other == b {
-			return b.EnsureTopic(ctx, topic, queues)
-		}
-		if len(t.QueueDatas) == 0 && !other.Down() && !s.env.Core.IsBrokerRetiring(ctx, other.Broker) {
-			s.env.LogFailure("CreateTopic", other.EnsureTopic(ctx, topic, queues)) // its first send tries again
-		}
-		return nil
-	})...)
-}
-
-// RecallMessage removes a timed message that still waits.
-func (c *Conn) RecallMessage(ctx context.Context, r *requests.Request) (wire.Answer, error) {
-	topic := r.TopicField("topic")
-	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
-	words := strings.Split(string(text), " ")
-	if err != nil || len(words) != 5 || c.Env.Brokers.ByName(words[2]) == nil {
-		r.RecordErr(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").
-			WithRemedy("pass it on unchanged"))
-	}
-	if r.Err != nil {
-		return wire.Answer{}, r.Err
-	}
-	id, err := c.Env.Brokers.ByName(words[2]).TxAndRecallClient.Recall(ctx, topic, words[4])
-	return wire.Answer{Fields: map[string]string{"msgId": id}}, err
-}
-
-// authorizeLightQueues checks Pub on each light queue that the messages enter. The storage sees only the proxy.
-func (r *sendRequest) authorizeLightQueues(messages []node.Message) error {
-	if r.Caller.Unrestricted() {
-		return nil
-	}
-	for _, m := range messages {
-		for name := range strings.SplitSeq(m.Property(record.PropertyInnerMultiDispatch), ",") {
-			if name == "" {
-				continue
-			}
-			if err := r.Caller.Check(rights.Pub, rights.Topic(name)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
