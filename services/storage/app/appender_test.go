@@ -16,11 +16,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
 // appenderRig is a proxy's Appender before a broker group.
@@ -146,17 +146,17 @@ func TestAnAppenderNamesWhatItRefuses(t *testing.T) {
 }
 
 // Every seventh put is refused, which the puts behind it must not pass or overtake.
-func TestAnAppenderKeepsTheTurns(t *testing.T) {
+func TestAnAppenderKeepsTheOrder(t *testing.T) {
 	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
 		r := start(g...)
-		var lines turn.Lines
+		var lines sendorder.Lines
 		var all sync.WaitGroup
 		var want []string
 		for i := range 30 {
 			p, refused := putOf(fmt.Sprint(i)), i%7 == 6
-			p.OrderTicket = new(turn.Turn)
-			lines.Take(turn.Queue{}, p.OrderTicket)
+			p.OrderTicket = new(sendorder.Ticket)
+			lines.Take(sendorder.Queue{}, p.OrderTicket)
 			if refused {
 				p.QueueID = 1000
 			} else {
@@ -280,7 +280,7 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 	other.wantBodies(appendedTopic, "elsewhere")
 }
 
-// A put that waits for a slave or a flush is sent again as soon as another master is found, and keeps its turn.
+// A put that waits for a slave or a flush is sent again as soon as another master is found, and keeps its place.
 func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 	t.Parallel()
 	for hung, name := range []string{"flush", "slave"} {
@@ -299,13 +299,13 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 			hang := testkit.HangOn(t, disk, func(op memfs.Op) bool {
 				return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
 			})
-			var lines turn.Lines
+			var lines sendorder.Lines
 			ended := make(chan error, 2)
 			send := func(body string) {
 				p := putOf(body)
-				p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
+				p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), groupnode.RetryEvenIfUnknown
 				p.Messages[0].Properties = []byte("UNIQ_KEY\x01id\x02")
-				lines.Take(turn.Queue{}, p.OrderTicket)
+				lines.Take(sendorder.Queue{}, p.OrderTicket)
 				go func() {
 					defer p.OrderTicket.End()
 					_, err := a.Append(t.Context(), &p)
@@ -335,11 +335,11 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 		hang := testkit.HangOn(t, disk, func(op memfs.Op) bool {
 			return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
 		})
-		var lines turn.Lines
+		var lines sendorder.Lines
 		puts := []groupnode.Put{putOf("first"), putOf("second"), putOf("third")}
 		for i := range puts {
-			puts[i].OrderTicket = new(turn.Turn)
-			lines.Take(turn.Queue{}, puts[i].OrderTicket)
+			puts[i].OrderTicket = new(sendorder.Ticket)
+			lines.Take(sendorder.Queue{}, puts[i].OrderTicket)
 		}
 		ended := make(chan error, 2)
 		for _, p := range puts[:2] {
@@ -373,11 +373,11 @@ func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
 		r.mustAppend(putOf("before"))
 		g[1].stop()
 		g[0].awaitSlaves(0)
-		var lines turn.Lines
+		var lines sendorder.Lines
 		first, second := putOf("first"), putOf("second")
-		first.OrderTicket, second.OrderTicket = new(turn.Turn), new(turn.Turn)
-		lines.Take(turn.Queue{}, first.OrderTicket)
-		lines.Take(turn.Queue{}, second.OrderTicket)
+		first.OrderTicket, second.OrderTicket = new(sendorder.Ticket), new(sendorder.Ticket)
+		lines.Take(sendorder.Queue{}, first.OrderTicket)
+		lines.Take(sendorder.Queue{}, second.OrderTicket)
 		if results, err := r.Append(t.Context(), &first); err != nil || client.Stored(results[0].GetStatus()) {
 			t.Fatalf("%v, %v", results, err)
 		}

@@ -156,11 +156,11 @@ func (n archivedNode) ReadAt(ctx context.Context, b []byte, offset int64) error 
 			return err
 		}
 	}
-	turn, err := n.log.AwaitTurn(ctx, offset)
+	slot, err := n.log.AwaitColdSlot(ctx, offset)
 	if err != nil {
 		return err
 	}
-	defer turn.End()
+	defer slot.End()
 	view, release, err := commitlog.IntactBackground{Log: n.log}.View(offset, len(b))
 	defer release()
 	if copy(b, view) < len(b) {

@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/turn"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
 // batchesInLine begins puts of one to three messages in one line. It returns their bodies, and what waits until all are
 // confirmed.
 func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
-	var lines turn.Lines
+	var lines sendorder.Lines
 	var all sync.WaitGroup
 	for i := range count {
 		from := len(bodies)
@@ -24,8 +24,8 @@ func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
 		for j := range p.Messages {
 			p.Messages[j].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%s\x02", p.Messages[j].Body)
 		}
-		p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
-		lines.Take(turn.Queue{}, p.OrderTicket)
+		p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), groupnode.RetryEvenIfUnknown
+		lines.Take(sendorder.Queue{}, p.OrderTicket)
 		all.Go(func() {
 			defer p.OrderTicket.End()
 			results, err := r.Append(r.t.Context(), &p)

@@ -9,20 +9,20 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
 // pipeline begins puts in one line. It returns their bodies, and what waits until all are confirmed.
 func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
-	var lines turn.Lines
+	var lines sendorder.Lines
 	var all sync.WaitGroup
 	for i := range count {
 		p := putOf(fmt.Sprint(i))
-		p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
+		p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), groupnode.RetryEvenIfUnknown
 		p.Messages[0].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%d\x02", i)
-		lines.Take(turn.Queue{}, p.OrderTicket)
+		lines.Take(sendorder.Queue{}, p.OrderTicket)
 		bodies = append(bodies, fmt.Sprint(i))
 		all.Go(func() {
 			defer p.OrderTicket.End()

@@ -15,8 +15,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
 // startAppender returns an Appender and its master, which takes sends only once a test registers a storage for it.
@@ -44,12 +44,12 @@ func numberedPut(number int) Put {
 func appendInLine(t *testing.T, a *Appender, count int) []*client.Result {
 	t.Helper()
 	firsts := make([]*client.Result, count)
-	var lines turn.Lines
+	var lines sendorder.Lines
 	var all sync.WaitGroup
 	for i := range count {
 		p := numberedPut(i)
-		p.SentAsBatch, p.OrderTicket = i%2 == 1, new(turn.Turn)
-		lines.Take(turn.Queue{}, p.OrderTicket)
+		p.SentAsBatch, p.OrderTicket = i%2 == 1, new(sendorder.Ticket)
+		lines.Take(sendorder.Queue{}, p.OrderTicket)
 		all.Go(func() {
 			defer p.OrderTicket.End()
 			if results, err := a.Append(t.Context(), &p); err != nil {

@@ -23,7 +23,7 @@ const pollReadTimeout = 5 * time.Second
 const lateLeaseTimeout = 5 * time.Second
 
 // pollAll returns the first batch that the broker groups have at once. They lease side by side but read in turn.
-func (r *receive) pollAll(ctx context.Context, t *turns, brokers []*route.Broker) (_ Batch, found bool) {
+func (r *receive) pollAll(ctx context.Context, t *rotation, brokers []*route.Broker) (_ Batch, found bool) {
 	ctx, endReads := context.WithCancel(ctx)
 	defer endReads()
 	turn := make(readTurn, 1)
@@ -74,33 +74,33 @@ type consumerKey struct {
 	client string
 }
 
-// turns lets the broker groups take turns in serving a simple consumer, so that a backlog at one does not starve the
+// rotation changes the broker group that serves a simple consumer first, so that a backlog at one does not starve the
 // others. That cannot be left to the client: a lite consumer always names the first broker group. The methods may be
 // called concurrently.
-type turns struct {
+type rotation struct {
 	mu   sync.Mutex
 	last *route.Broker // It was first in the last receive; nil: there was none.
 	// took is the duration of the last poll, for each broker group at which that poll has brought messages.
 	took map[*route.Broker]time.Duration
 }
 
-// turns returns the turns of the receive's consumer. A lite consumer begins anywhere, because its first receive may be
-// the only one that this proxy remembers.
-func (r *receive) turns() *turns {
+// rotation returns the rotation of the receive's consumer. A lite consumer begins anywhere, because its first receive
+// may be the only one that this proxy remembers.
+func (r *receive) rotation() *rotation {
 	key := consumerKey{r.terms.Subscription, r.terms.ClientID}
-	t := r.c.turns.Get(key)
+	t := r.c.rotations.Get(key)
 	if t == nil {
-		t = &turns{}
+		t = &rotation{}
 		if r.terms.Lite != nil || r.c.liteGroups.Get(key.Subscription) {
 			t.last = r.topic.QueueDatas[rand.IntN(len(r.topic.QueueDatas))].Broker
 		}
-		r.c.turns.Put(key, t)
+		r.c.rotations.Put(key, t)
 	}
 	return t
 }
 
-// next rotates the broker groups, at least one, so that they begin with the one whose turn has come.
-func (t *turns) next(brokers []*route.Broker) []*route.Broker {
+// next rotates the broker groups, at least one, so that they begin with another one than last time.
+func (t *rotation) next(brokers []*route.Broker) []*route.Broker {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	first := (slices.Index(brokers, t.last) + 1) % len(brokers)
@@ -111,13 +111,13 @@ func (t *turns) next(brokers []*route.Broker) []*route.Broker {
 // headStartOf returns how long a broker group is asked alone in its turn. One that is slow and has messages is awaited,
 // as a faster one with a backlog would otherwise overtake it every time. The wait follows its last poll, so that a
 // short delay does not make a later outage costly.
-func (t *turns) headStartOf(b *route.Broker) time.Duration {
+func (t *rotation) headStartOf(b *route.Broker) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return max(headStart, 2*t.took[b])
 }
 
-func (t *turns) notePoll(b *route.Broker, took time.Duration, err error) {
+func (t *rotation) notePoll(b *route.Broker, took time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil && !errors.Is(err, context.Canceled) { // Only a poll that has leased messages is cancelled.
@@ -132,7 +132,7 @@ func (t *turns) notePoll(b *route.Broker, took time.Duration, err error) {
 
 // firstBatch polls the first broker group, and all others side by side if that has nothing or is slow. It returns the
 // first batch that comes, and gives later ones back.
-func (t *turns) firstBatch(
+func (t *rotation) firstBatch(
 	ctx context.Context, brokers []*route.Broker, poll func(context.Context, *route.Broker) (Batch, error),
 ) (_ Batch, found bool) {
 	if len(brokers) == 0 {

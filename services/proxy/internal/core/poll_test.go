@@ -26,10 +26,10 @@ func TestASlowBrokerGroupHoldsUpNoPollOfAnother(t *testing.T) {
 		{nil, nil, 0, 0},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			var turns turns
+			var rotation rotation
 			var polls atomic.Int32
 			began := time.Now()
-			batch, found := turns.firstBatch(t.Context(), c.brokers, func(_ context.Context, b *route.Broker) (Batch, error) {
+			batch, found := rotation.firstBatch(t.Context(), c.brokers, func(_ context.Context, b *route.Broker) (Batch, error) {
 				if polls.Add(1); b == slow {
 					<-time.After(pollTimeout)
 				}
@@ -61,10 +61,10 @@ func TestBrokerGroupsWithBacklogsTakeTurns(t *testing.T) {
 				}
 				return Batch{&coordinator.Batch{}, b}, nil
 			}
-			var turns turns
+			var rotation rotation
 			got := ""
 			for range c.want {
-				batch, _ := turns.firstBatch(t.Context(), turns.next(brokers[:c.brokers]), poll)
+				batch, _ := rotation.firstBatch(t.Context(), rotation.next(brokers[:c.brokers]), poll)
 				got += batch.From.Name
 				<-time.After(pollTimeout)
 			}
@@ -85,11 +85,11 @@ func TestABrokerGroupThatHangsAfterASlowPollDelaysOthersOnlyBriefly(t *testing.T
 			}
 			return Batch{&coordinator.Batch{}, b}, nil
 		}
-		var turns turns
-		turns.notePoll(brokers[0], headStart, nil)
+		var rotation rotation
+		rotation.notePoll(brokers[0], headStart, nil)
 		for _, want := range []time.Duration{2 * headStart, headStart} {
 			began := time.Now()
-			if _, found := turns.firstBatch(t.Context(), brokers, poll); !found || time.Since(began) != want {
+			if _, found := rotation.firstBatch(t.Context(), brokers, poll); !found || time.Since(began) != want {
 				t.Errorf("found is %t after %v, want a batch after %v", found, time.Since(began), want)
 			}
 			<-time.After(pollTimeout)

@@ -93,11 +93,11 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	if len(r.topic.QueueDatas) == 1 || terms.Renew || !brokers[0].AnswersReceives() {
 		return r.at(ctx, brokers[0], wait)
 	}
-	turns := r.turns()
-	brokers = turns.next(brokers)
+	rotation := r.rotation()
+	brokers = rotation.next(brokers)
 	// A wait that an earlier receive has left at a broker group would have ended if there were messages.
 	unknown := slices.DeleteFunc(brokers, func(b *route.Broker) bool { return c.waits.has(r, b) })
-	if batch, found := r.pollAll(ctx, turns, unknown); found {
+	if batch, found := r.pollAll(ctx, rotation, unknown); found {
 		return batch, nil
 	}
 	brokers = r.sources(named) // without those that have just failed

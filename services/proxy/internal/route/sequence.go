@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
 // maxOverlap bounds the batches of one request that are under way, each of which has a goroutine.
@@ -14,11 +14,11 @@ const maxOverlap = 256
 
 // Place is the place of a batch among the batches of one request.
 type Place struct {
-	lines    *turn.Lines // There is one line for each broker group.
+	lines    *sendorder.Lines // There is one line for each broker group.
 	shardKey uint32
 	taken    func() // It lets the next batch begin, and may be called again.
 
-	ticket *turn.Turn
+	ticket *sendorder.Ticket
 	broker *Broker // Its line has the ticket.
 }
 
@@ -28,7 +28,7 @@ type Place struct {
 func SendInOrder(count int, send func(i int, place *Place)) {
 	var all errgroup.Group
 	all.SetLimit(maxOverlap)
-	lines, shardKey := new(turn.Lines), rand.Uint32()
+	lines, shardKey := new(sendorder.Lines), rand.Uint32()
 	for i := range count {
 		taken := make(chan struct{})
 		place := &Place{lines: lines, shardKey: shardKey, taken: sync.OnceFunc(func() { close(taken) })}
@@ -44,11 +44,11 @@ func SendInOrder(count int, send func(i int, place *Place)) {
 }
 
 // ticketAt returns the ticket that keeps the batch behind the earlier batches for a broker group.
-func (p *Place) ticketAt(b *Broker) *turn.Turn {
+func (p *Place) ticketAt(b *Broker) *sendorder.Ticket {
 	if p.broker != b {
 		p.ticket.End()
-		p.ticket, p.broker = new(turn.Turn), b
-		p.lines.Take(turn.Queue{Broker: b.Name}, p.ticket)
+		p.ticket, p.broker = new(sendorder.Ticket), b
+		p.lines.Take(sendorder.Queue{Broker: b.Name}, p.ticket)
 		p.taken()
 	}
 	return p.ticket

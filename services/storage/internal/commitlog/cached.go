@@ -9,7 +9,7 @@ import (
 // Cold reports whether readers have lately needed the disk near an offset. They go on using Fetch and View there, which
 // have the disk read ahead.
 func (l *Log) Cold(offset int64) bool {
-	fetched := l.turns.fetchedNear(offset, l.End())
+	fetched := l.coldSlots.fetchedNear(offset, l.End())
 	return fetched != nil && time.Since(fetched.at) <= coldLife
 }
 

@@ -6,7 +6,7 @@
 //	AppendRaw (slave)─┘   one write; unlock ┘    Run: flusher ──▶ Flushed ──▶ puts, reports
 //	                                             Run: next file ahead, checkpoint
 //	View, FileAt: leases on files                SetReadable ──▶ Readable ──▶ dispatch, readers
-//	Fetch, AwaitTurn: cold readers use the disk and the processors within bounds
+//	Fetch, AwaitColdSlot: cold readers use the disk and the processors within bounds
 //	Background: checks, backups and indexes leave the disk to the flushes that sends wait for
 //	Truncate, Reset: marks closed with ErrTruncated, new ones made
 //	DropBefore: the oldest files removed, without a wait for their readers

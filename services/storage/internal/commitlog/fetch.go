@@ -42,14 +42,14 @@ func (l *Log) Fetch(ctx context.Context, spans []Span) error {
 	if spans = l.join(spans); len(spans) == 0 {
 		return nil
 	}
-	l.turns.noteFetch(spans[0].From) // the later spans may be in memory
+	l.coldSlots.noteFetch(spans[0].From) // the later spans may be in memory
 	return inTurn(ctx, l.fetches.running, func() error {
-		turn, err := l.AwaitTurn(ctx, spans[0].From) // a request costs about as much CPU as the copies
+		slot, err := l.AwaitColdSlot(ctx, spans[0].From) // a request costs about as much CPU as the copies
 		if err != nil {
 			return err
 		}
 		l.each(ctx, spans, (*mappedfile.File).Request)
-		turn.End()
+		slot.End()
 		return inTurn(ctx, l.fetches.waiting, func() error {
 			l.each(ctx, spans, (*mappedfile.File).Load)
 			return ctx.Err()

@@ -42,8 +42,8 @@ type Log struct {
 	kick    syncx.Wakeup // a file is in use whose successor may be made
 	tailEnd atomic.Int64 // end of that file
 
-	fetches fetches
-	turns   *turns
+	fetches   fetches
+	coldSlots *coldSlots
 
 	openedAt     time.Time
 	awaitedAt    atomic.Int64 // time of the last FlushNow since openedAt, ns; 0: there was none

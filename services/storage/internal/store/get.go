@@ -206,11 +206,11 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 	if err := s.fetch(ctx, picks); err != nil {
 		return err
 	}
-	turn, err := s.log.AwaitTurn(ctx, picks[0].LogOffset)
+	slot, err := s.log.AwaitColdSlot(ctx, picks[0].LogOffset)
 	if err != nil {
 		return err
 	}
-	defer turn.End()
+	defer slot.End()
 	if err := s.copyRecords(q, g, r, picks); err != nil {
 		return err
 	}

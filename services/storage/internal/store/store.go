@@ -38,8 +38,8 @@ type Log interface {
 	CopyCached(to []byte, offset int64) bool
 	// Cold reports whether readers have lately needed the disk near an offset.
 	Cold(offset int64) bool
-	// AwaitTurn holds a reader of old messages back for a moment, so that sends find a free processor.
-	AwaitTurn(ctx context.Context, offset int64) (*commitlog.Turn, error)
+	// AwaitColdSlot holds a reader of old messages back for a moment, so that sends find a free processor.
+	AwaitColdSlot(ctx context.Context, offset int64) (*commitlog.ColdSlot, error)
 	// Unreadable returns an error when the disk could not read some of the n bytes from offset on for a View.
 	Unreadable(offset int64, n int) error
 	FirstOffset() int64

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -31,7 +31,7 @@ const (
 // liteRouting is the state of a send to a parent topic in a cluster of several broker groups.
 type liteRouting struct {
 	hasHomeBroker, isRedirected bool
-	homeOrderTicket             turn.Turn
+	homeOrderTicket             sendorder.Ticket
 	// homeByMessage has the home of each message of a batch whose messages have different homes, and is otherwise nil.
 	homeByMessage []route.QueueData
 }
@@ -116,8 +116,8 @@ func (x *pendingSend) redirectToHome(home route.QueueData) {
 	x.orderTicket.End()
 }
 
-func (x *pendingSend) takeHomeOrderTicket(home route.QueueData, t *turn.Turn) {
-	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topicRoute.Name, ID: rocketmq.TypeLite}, t)
+func (x *pendingSend) takeHomeOrderTicket(home route.QueueData, t *sendorder.Ticket) {
+	x.conn.sendOrder.Take(sendorder.Queue{Broker: home.Name, Topic: x.topicRoute.Name, ID: rocketmq.TypeLite}, t)
 }
 
 // queueAtHome returns the parent's queue at a home. The sends to one queue of the client stay together there.
@@ -142,7 +142,7 @@ func (x *pendingSend) splitByHome() (parts []*batchPart) {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeQueues.Broker == home.Broker })
 		if at < 0 {
 			batch := x.batch
-			batch.Messages, batch.QueueID, batch.OrderTicket = nil, x.queueAtHome(home), new(turn.Turn)
+			batch.Messages, batch.QueueID, batch.OrderTicket = nil, x.queueAtHome(home), new(sendorder.Ticket)
 			x.takeHomeOrderTicket(home, batch.OrderTicket)
 			at, parts = len(parts), append(parts, &batchPart{homeQueues: home, batch: batch})
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
@@ -51,7 +51,7 @@ func fieldNamesOf(code int32) *sendFieldNames {
 type sendRequest struct {
 	requests.Request
 	conn             *Conn
-	orderTicket      turn.Turn        // orders the send among the sends to its queue
+	orderTicket      sendorder.Ticket // orders the send among the sends to its queue
 	clientFirstTryAt time.Time        // when the first try of the send came
 	bodyReservation  *bodyReservation // is set for a large body
 }
@@ -61,7 +61,7 @@ func (r *sendRequest) sendFieldNames() *sendFieldNames { return fieldNamesOf(r.C
 // takeOrderingTicket keeps the sends to a queue in their order of arrival. The connection's reader calls it.
 func (r *sendRequest) takeOrderingTicket() {
 	n := r.sendFieldNames()
-	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
+	q := sendorder.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
 	r.conn.sendOrder.Take(q, &r.orderTicket)
 }
 

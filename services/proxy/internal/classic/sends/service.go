@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
@@ -62,7 +62,7 @@ type Conn struct {
 	client    *clients.Conn
 	positions Positions
 
-	sendOrder                              turn.Lines // keeps the sends to each queue in their order of arrival
+	sendOrder                              sendorder.Lines // keeps the sends to each queue in their order of arrival
 	twoWaySendContexts, oneWaySendContexts requests.SharedContexts
 	cancelTwoWaySends                      context.CancelFunc
 

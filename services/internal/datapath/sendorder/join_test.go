@@ -1,28 +1,28 @@
-package turn
+package sendorder
 
 import (
 	"errors"
 	"testing"
 )
 
-func lineOf(count int) []Turn {
-	lines, turns := new(Lines), make([]Turn, count)
-	for i := range turns {
-		lines.Take(Queue{}, &turns[i])
+func lineOf(count int) []Ticket {
+	lines, tickets := new(Lines), make([]Ticket, count)
+	for i := range tickets {
+		lines.Take(Queue{}, &tickets[i])
 	}
-	return turns
+	return tickets
 }
 
-func wantJoin(t *testing.T, turn *Turn, number, want uint64) {
+func wantJoin(t *testing.T, ticket *Ticket, number, want uint64) {
 	t.Helper()
-	if after, joined := turn.Join("node", "stream", number); !joined || after != want {
+	if after, joined := ticket.Join("node", "stream", number); !joined || after != want {
 		t.Fatalf("put %d: joined is %v after %d, want true after %d", number, joined, after, want)
 	}
 }
 
-func wantNoJoin(t *testing.T, turn *Turn, stream string) {
+func wantNoJoin(t *testing.T, ticket *Ticket, stream string) {
 	t.Helper()
-	if after, joined := turn.Join("node", stream, 99); joined {
+	if after, joined := ticket.Join("node", stream, 99); joined {
 		t.Fatalf("the put has joined after %d", after)
 	}
 }

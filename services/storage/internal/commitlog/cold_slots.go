@@ -7,8 +7,8 @@ import (
 )
 
 // A disk with a limit delivers in bursts, and the readers of a burst keep all processors busy. Go looks at the network
-// only every 10 ms then, so each step of a send waits that long. Therefore, while the log grows, cold readers work in
-// turns, so that their whole cost takes half of the time on half of the processors. They also wait for sends that are
+// only every 10 ms then, so each step of a send waits that long. Therefore, while the log grows, cold readers need a
+// slot, so that their whole cost takes half of the time on half of the processors. They also wait for sends that are
 // under way, but keep a fifth of the time even if sends never end.
 
 const (
@@ -18,9 +18,9 @@ const (
 	liveBytes = 4 << 20
 	// longestPause bounds each wait for sends, and the work for which one rest is taken.
 	longestPause = 5 * time.Millisecond
-	// turnPatience is after what a reader goes on without a turn, as the holders may be waiting for the disk.
-	turnPatience = 250 * time.Millisecond
-	// wholeCost is the work that a cold message causes, as a multiple of the time in its turn. The rest of that work is
+	// slotPatience is after what a reader goes on without a slot, as the holders may be waiting for the disk.
+	slotPatience = 250 * time.Millisecond
+	// wholeCost is the work that a cold message causes, as a multiple of the time in its slot. The rest of that work is
 	// done by the kernel's reads, by the sockets and by the proxy.
 	wholeCost = 2
 	// shortestRest is the shortest rest that is worth a timer.
@@ -33,41 +33,41 @@ type sighting struct {
 	at     time.Time
 }
 
-// turns decides who is a cold reader, and has the turns that are free.
-type turns struct {
+// coldSlots decides who is a cold reader, and has the slots that are free.
+type coldSlots struct {
 	// fetched is the highest offset that was lately read from the disk. A reader is cold if it is nearer to that
 	// offset than to the end of the log: the disk reads ahead, so a cold reader may go far without a Fetch.
 	fetched atomic.Pointer[sighting]
 	grown   atomic.Pointer[sighting] // the end of the log, and when a cold reader first saw it
-	free    chan *Turn
+	free    chan *ColdSlot
 }
 
-// Turn is the permission to use a processor for a cold read. Other reads get a nil Turn.
-type Turn struct {
-	free      chan<- *Turn
+// ColdSlot is the permission to use a processor for a cold read. Other reads get a nil ColdSlot.
+type ColdSlot struct {
+	free      chan<- *ColdSlot
 	began     time.Time
 	restUntil time.Time
 	workUntil time.Time // before that, sends are not waited for again
 }
 
-func newTurns(count int) *turns {
-	t := &turns{free: make(chan *Turn, count)}
+func newColdSlots(count int) *coldSlots {
+	s := &coldSlots{free: make(chan *ColdSlot, count)}
 	for range count {
-		t.free <- &Turn{free: t.free}
+		s.free <- &ColdSlot{free: s.free}
 	}
-	return t
+	return s
 }
 
 // noteFetch notes that the disk is asked for the bytes at an offset.
-func (t *turns) noteFetch(offset int64) {
-	if last, now := t.fetched.Load(), time.Now(); last == nil || offset >= last.offset || now.Sub(last.at) > coldLife {
-		t.fetched.Store(&sighting{offset, now})
+func (s *coldSlots) noteFetch(offset int64) {
+	if last, now := s.fetched.Load(), time.Now(); last == nil || offset >= last.offset || now.Sub(last.at) > coldLife {
+		s.fetched.Store(&sighting{offset, now})
 	}
 }
 
 // fetchedNear returns the last fetch if a read at an offset is nearer to it than to the end of the log, else nil.
-func (t *turns) fetchedNear(offset, end int64) *sighting {
-	fetched := t.fetched.Load()
+func (s *coldSlots) fetchedNear(offset, end int64) *sighting {
+	fetched := s.fetched.Load()
 	if fetched == nil || offset >= min((fetched.offset+end)/2, end-liveBytes) {
 		return nil
 	}
@@ -75,58 +75,58 @@ func (t *turns) fetchedNear(offset, end int64) *sighting {
 }
 
 // needed reports whether a read at an offset is cold, and the log grows.
-func (t *turns) needed(offset, end int64) bool {
-	fetched := t.fetchedNear(offset, end)
+func (s *coldSlots) needed(offset, end int64) bool {
+	fetched := s.fetchedNear(offset, end)
 	if fetched == nil {
 		return false
 	}
-	now, grown := time.Now(), t.grown.Load()
+	now, grown := time.Now(), s.grown.Load()
 	switch {
 	case now.Sub(fetched.at) > coldLife:
-		t.fetched.CompareAndSwap(fetched, nil)
+		s.fetched.CompareAndSwap(fetched, nil)
 		return false
 	case grown == nil:
-		t.grown.Store(&sighting{offset: end})
+		s.grown.Store(&sighting{offset: end})
 		return false
 	case grown.offset != end:
-		t.grown.Store(&sighting{end, now})
+		s.grown.Store(&sighting{end, now})
 		return true
 	}
 	return now.Sub(grown.at) <= coldLife
 }
 
-// AwaitTurn returns when the caller may copy records from an offset on. It must have fetched them, and calls End when
+// AwaitColdSlot returns when the caller may copy records from an offset on. It must have fetched them, and calls End when
 // it has its copies. The only error is that ctx has ended.
-func (l *Log) AwaitTurn(ctx context.Context, offset int64) (*Turn, error) {
-	var t *Turn
-	if !l.turns.needed(offset, l.End()) {
-		return t, nil
+func (l *Log) AwaitColdSlot(ctx context.Context, offset int64) (*ColdSlot, error) {
+	var s *ColdSlot
+	if !l.coldSlots.needed(offset, l.End()) {
+		return s, nil
 	}
 	select {
-	case t = <-l.turns.free:
-	case <-time.After(turnPatience):
-		return t, nil
+	case s = <-l.coldSlots.free:
+	case <-time.After(slotPatience):
+		return s, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if rest := time.Until(t.restUntil); rest > shortestRest {
+	if rest := time.Until(s.restUntil); rest > shortestRest {
 		select {
 		case <-time.After(rest):
 		case <-ctx.Done():
 		}
 	}
-	if !time.Now().Before(t.workUntil) {
-		t.workUntil = l.awaitSends(ctx)
+	if !time.Now().Before(s.workUntil) {
+		s.workUntil = l.awaitSends(ctx)
 	}
-	t.began = time.Now()
-	if earliest := t.began.Add(-2 * shortestRest); t.restUntil.Before(earliest) { // idle time is not saved up
-		t.restUntil = earliest
+	s.began = time.Now()
+	if earliest := s.began.Add(-2 * shortestRest); s.restUntil.Before(earliest) { // idle time is not saved up
+		s.restUntil = earliest
 	}
 	if err := ctx.Err(); err != nil {
-		t.free <- t
+		s.free <- s
 		return nil, err
 	}
-	return t, nil
+	return s, nil
 }
 
 // awaitSends waits for the sends that are under way, and returns until when further ones are not waited for.
@@ -136,10 +136,10 @@ func (l *Log) awaitSends(ctx context.Context) (workUntil time.Time) {
 	return time.Now().Add(time.Since(began) / 4)
 }
 
-// End passes the turn on. The next reader rests for as long as this one's messages keep a processor busy.
-func (t *Turn) End() {
-	if t != nil {
-		t.restUntil = t.restUntil.Add(2 * wholeCost * min(time.Since(t.began), longestPause))
-		t.free <- t
+// End passes the slot on. The next reader rests for as long as this one's messages keep a processor busy.
+func (s *ColdSlot) End() {
+	if s != nil {
+		s.restUntil = s.restUntil.Add(2 * wholeCost * min(time.Since(s.began), longestPause))
+		s.free <- s
 	}
 }

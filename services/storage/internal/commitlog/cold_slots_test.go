@@ -35,11 +35,11 @@ func takeTurns(t *testing.T, l *commitlog.Log, offset int64) (count int) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
 	defer cancel()
 	for ; count < 1000; count++ {
-		turn, err := l.AwaitTurn(ctx, offset)
+		slot, err := l.AwaitColdSlot(ctx, offset)
 		if err != nil {
 			break
 		}
-		defer turn.End()
+		defer slot.End()
 	}
 	return count
 }
@@ -74,7 +74,7 @@ func TestReadersThatHangInTheDiskStopNoOthers(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		for i := range max(1, runtime.GOMAXPROCS(0)/2) + 1 {
-			if _, err := l.AwaitTurn(ctx, 0); err != nil {
+			if _, err := l.AwaitColdSlot(ctx, 0); err != nil {
 				t.Fatalf("reader %d: %v", i, err)
 			}
 		}
@@ -95,12 +95,12 @@ func TestAColdReaderKeepsItsShareOfTheTime(t *testing.T) {
 					if put(t, l, numbered(0, 10)); c.confirmed {
 						l.SetReadable(l.End())
 					}
-					turn, err := l.AwaitTurn(t.Context(), 0)
+					slot, err := l.AwaitColdSlot(t.Context(), 0)
 					if err != nil {
 						t.Fatal(err)
 					}
 					<-time.After(each)
-					turn.End()
+					slot.End()
 				}
 				const wholeCostOfEach = 2 * each // The kernel and the proxy work as long as the reader.
 				if share := reads * 100 / int(length/wholeCostOfEach); share < c.percent-3 || share > c.percent+3 {

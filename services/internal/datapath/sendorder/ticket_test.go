@@ -1,4 +1,4 @@
-package turn
+package sendorder
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 
 func pass(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // fake time
 
-// TestPutsAreStoredInTheOrderOfTheirTurns has puts take random times, and fail now and then.
-func TestPutsAreStoredInTheOrderOfTheirTurns(t *testing.T) {
+// TestPutsAreStoredInTheOrderOfTheirTickets has puts take random times, and fail now and then.
+func TestPutsAreStoredInTheOrderOfTheirTickets(t *testing.T) {
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {
 			var lines Lines
@@ -38,35 +38,35 @@ func TestPutsAreStoredInTheOrderOfTheirTurns(t *testing.T) {
 					close(put.done)
 				}
 			}()
-			join := func(turn *Turn, put queued) (joined bool) {
+			join := func(ticket *Ticket, put queued) (joined bool) {
 				mu.Lock()
 				defer mu.Unlock()
-				if _, joined = turn.Join("node", stream, uint64(put.number)+1); joined {
+				if _, joined = ticket.Join("node", stream, uint64(put.number)+1); joined {
 					stream <- put
 				}
 				return joined
 			}
 			var all sync.WaitGroup
 			for i := range cap(stream) {
-				turn, dice := new(Turn), rand.New(rand.NewPCG(seed, uint64(i)))
+				ticket, dice := new(Ticket), rand.New(rand.NewPCG(seed, uint64(i)))
 				pause := func() { pass(time.Duration(dice.IntN(5000)) * time.Microsecond) }
-				lines.Take(Queue{ID: "0"}, turn)
+				lines.Take(Queue{ID: "0"}, ticket)
 				all.Go(func() {
-					defer turn.End()
+					defer ticket.End()
 					defer pause() // for its slaves
 					switch pause(); dice.IntN(5) {
 					case 0: // it is refused before it leaves
 					case 1:
-						turn.Repeat()
+						ticket.Repeat()
 						fallthrough
 					case 2:
-						_ = turn.Await(t.Context())
+						_ = ticket.Await(t.Context())
 						pause()
 						store(i)
 					default:
 						done := make(chan struct{})
-						for !join(turn, queued{i, done}) {
-							_ = turn.AwaitOrMove(t.Context(), stream)
+						for !join(ticket, queued{i, done}) {
+							_ = ticket.AwaitOrMove(t.Context(), stream)
 						}
 						<-done
 					}
@@ -82,14 +82,14 @@ func TestPutsAreStoredInTheOrderOfTheirTurns(t *testing.T) {
 
 func TestOnlyAPutOfTheSameQueueWaits(t *testing.T) {
 	var lines Lines
-	var first, second, other Turn
+	var first, second, other Ticket
 	lines.Take(Queue{ID: "0"}, &first)
 	lines.Take(Queue{ID: "0"}, &second)
 	lines.Take(Queue{ID: "1"}, &other)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if other.Await(ended) != nil || (*Turn)(nil).Await(ended) != nil {
-		t.Error("a put waits for one of another queue, or without a turn")
+	if other.Await(ended) != nil || (*Ticket)(nil).Await(ended) != nil {
+		t.Error("a put waits for one of another queue, or without a ticket")
 	}
 	if err := second.Await(ended); !errors.Is(err, context.Canceled) {
 		t.Errorf("the second put of a queue gets %v", err)

@@ -1,4 +1,4 @@
-package turn
+package sendorder
 
 import (
 	"context"
@@ -19,18 +19,18 @@ type Queue struct{ Broker, Topic, ID string }
 
 // Lines order the puts of one sender. The zero value is empty. All methods may be called concurrently.
 type Lines struct {
-	mu   sync.Mutex // also guards the turns
-	last map[Queue]*Turn
+	mu   sync.Mutex // also guards the tickets
+	last map[Queue]*Ticket
 }
 
-// Turn is the place of one put in its line. One goroutine waits with it. The methods of nil do nothing.
-type Turn struct {
+// Ticket is the place of one put in its line. One goroutine waits with it. The methods of nil do nothing.
+type Ticket struct {
 	lines      *Lines // nil: it was never taken
 	queue      Queue
-	prev, next *Turn  // that have not ended
-	stream     any    // is the stream that it has joined, or nil
-	node       string // the address to which it goes
-	movedTo    string // the node for which ErrMoved was last returned
+	prev, next *Ticket // that have not ended
+	stream     any     // is the stream that it has joined, or nil
+	node       string  // the address to which it goes
+	movedTo    string  // the node for which ErrMoved was last returned
 	ended      bool
 	wake       chan struct{} // capacity 1; made at the first wait
 
@@ -48,11 +48,11 @@ type place struct {
 }
 
 // Take puts t, which must be new, at the end of the line of a queue. The caller calls End in any case.
-func (l *Lines) Take(q Queue, t *Turn) {
+func (l *Lines) Take(q Queue, t *Ticket) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.last == nil {
-		l.last = map[Queue]*Turn{}
+		l.last = map[Queue]*Ticket{}
 	}
 	t.lines, t.queue, t.prev = l, q, l.last[q]
 	if t.prev != nil {
@@ -61,10 +61,10 @@ func (l *Lines) Take(q Queue, t *Turn) {
 	l.last[q] = t
 }
 
-func (t *Turn) taken() bool { return t != nil && t.lines != nil }
+func (t *Ticket) taken() bool { return t != nil && t.lines != nil }
 
 // locked runs f under the lock of the line, if t was taken.
-func (t *Turn) locked(f func()) {
+func (t *Ticket) locked(f func()) {
 	if t.taken() {
 		t.lines.mu.Lock()
 		defer t.lines.mu.Unlock()
@@ -73,13 +73,13 @@ func (t *Turn) locked(f func()) {
 }
 
 // Behind reports whether an earlier put of the line has not ended.
-func (t *Turn) Behind() (behind bool) {
+func (t *Ticket) Behind() (behind bool) {
 	t.locked(func() { behind = t.prev != nil })
 	return behind
 }
 
 // StreamAhead returns the stream that the put before t has joined, or nil.
-func (t *Turn) StreamAhead() (stream any) {
+func (t *Ticket) StreamAhead() (stream any) {
 	t.locked(func() {
 		if t.prev != nil {
 			stream = t.prev.stream
@@ -89,19 +89,19 @@ func (t *Turn) StreamAhead() (stream any) {
 }
 
 // To notes the address of the node to which the put goes.
-func (t *Turn) To(node string) {
+func (t *Ticket) To(node string) {
 	t.locked(func() { t.node = node })
 }
 
 // Await waits until all earlier puts of the line have ended. It fails when ctx ends.
-func (t *Turn) Await(ctx context.Context) error {
+func (t *Ticket) Await(ctx context.Context) error {
 	return t.await(ctx, func() (bool, error) { return false, nil })
 }
 
 // AwaitOrMove waits until the put may join a stream. It returns ErrMoved, once for each such move, when the put before
 // it has left for another node or has joined another stream. Without that it would wait for that put's end, and so
 // would each put behind.
-func (t *Turn) AwaitOrMove(ctx context.Context, stream any) error {
+func (t *Ticket) AwaitOrMove(ctx context.Context, stream any) error {
 	return t.await(ctx, func() (bool, error) {
 		if t.prev.stream != nil && t.prev.stream != stream && t.prev.own != t.movedFor {
 			t.movedFor, t.movedTo = t.prev.own, t.prev.node
@@ -117,13 +117,13 @@ func (t *Turn) AwaitOrMove(ctx context.Context, stream any) error {
 
 // mayFollow reports whether t cannot overtake the put before it. The node keeps the order of a stream, also if the put
 // before has failed and does not know it yet. It needs the lock.
-func (t *Turn) mayFollow(stream any) bool {
+func (t *Ticket) mayFollow(stream any) bool {
 	return t.prev.stream == stream && t.prev.own != t.barred && (t.setbacks < maxSetbacks || t.setbackAt != t.node)
 }
 
 // Join notes that the put is queued with this number on a stream to a node, or reports false if it must wait first. The
 // node must store the put only if it has stored the one with the returned number, unless that is 0.
-func (t *Turn) Join(node string, stream any, number uint64) (after uint64, joined bool) {
+func (t *Ticket) Join(node string, stream any, number uint64) (after uint64, joined bool) {
 	if !t.taken() {
 		return 0, true
 	}
@@ -141,7 +141,7 @@ func (t *Turn) Join(node string, stream any, number uint64) (after uint64, joine
 }
 
 // countSetback keeps the put from following the same try again. It needs the lock.
-func (t *Turn) countSetback() {
+func (t *Ticket) countSetback() {
 	if t.setbackAt != t.node {
 		t.setbackAt, t.setbacks = t.node, 0
 	}
@@ -149,7 +149,7 @@ func (t *Turn) countSetback() {
 }
 
 // Stored notes that the node has stored the put, so the puts behind it need not try that node one by one any more.
-func (t *Turn) Stored() {
+func (t *Ticket) Stored() {
 	t.locked(func() {
 		for u := t.next; u != nil && u.setbacks > 0; u = u.next {
 			u.setbacks = 0
@@ -160,7 +160,7 @@ func (t *Turn) Stored() {
 
 // TurnBack notes that the node has not stored a put that has joined a stream. The put then waits for the next try of
 // the one before it. Those behind it on the stream will be turned back too, so no further put follows them there.
-func (t *Turn) TurnBack() {
+func (t *Ticket) TurnBack() {
 	t.locked(func() {
 		t.countSetback()
 		for u, stream := t, t.stream; stream != nil && u != nil && u.stream == stream; u = u.next {
@@ -170,7 +170,7 @@ func (t *Turn) TurnBack() {
 }
 
 // await waits until t is the first of its line, or until over, which is called under the lock, reports true.
-func (t *Turn) await(ctx context.Context, over func() (bool, error)) (err error) {
+func (t *Ticket) await(ctx context.Context, over func() (bool, error)) (err error) {
 	if !t.taken() {
 		return nil
 	}
@@ -196,15 +196,15 @@ func (t *Turn) await(ctx context.Context, over func() (bool, error)) (err error)
 }
 
 // Repeat notes that a try of the put has failed. Those behind it that have not left wait for its next try.
-func (t *Turn) Repeat() {
+func (t *Ticket) Repeat() {
 	t.locked(func() {
 		t.stream = nil
 		t.countSetback()
 	})
 }
 
-// End takes the turn out of its line. It may be called again.
-func (t *Turn) End() {
+// End takes the ticket out of its line. It may be called again.
+func (t *Ticket) End() {
 	if !t.taken() {
 		return
 	}
@@ -229,8 +229,8 @@ func (t *Turn) End() {
 	t.prev, t.next, t.ended = nil, nil, true
 }
 
-// nudge has the turn look again. It needs the lock.
-func (t *Turn) nudge() {
+// nudge has the ticket look again. It needs the lock.
+func (t *Ticket) nudge() {
 	if t == nil {
 		return
 	}
