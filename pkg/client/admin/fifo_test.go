@@ -52,7 +52,7 @@ func TestAGroupWithoutOffsetsHereHasAllBeforeIt(t *testing.T) {
 		"t": {{Topic: "t", MaxQueueOffset: 7}}, "unread": {{MaxQueueOffset: 2}}, "empty": {{}},
 	}
 	rows := append(unstartedRows("elsewhere", nil, queues["t"], nil), &config.Lag{Topic: "t", Group: "done"})
-	got := fmt.Sprint(newBacklog(rows, queues).waiting)
+	got := fmt.Sprint(newBacklogReport(rows, queues).waiting)
 	if got != "[{t elsewhere 7} {unread  2}]" {
 		t.Error(got)
 	}
@@ -76,7 +76,7 @@ func TestEachLiteGroupIsOwedTheLiteTopicsThatItHasNotRead(t *testing.T) {
 	}
 	rows := []*config.Lag{row("audit", 0, 0), row("gateway", 0, 10), row("partial", 2, 3)}
 	queues := map[string][]*client.Queue{"t": {{Topic: "t", MaxQueueOffset: 10}}}
-	if got := fmt.Sprint(newBacklog(rows, queues).waiting); got != "[{t gateway 10} {t partial 5}]" {
+	if got := fmt.Sprint(newBacklogReport(rows, queues).waiting); got != "[{t gateway 10} {t partial 5}]" {
 		t.Errorf("the guards wait for %s", got)
 	}
 	unread := newUnreadQueues(rows, queues["t"])
@@ -90,7 +90,7 @@ func TestABacklogNamesConsumedMessagesThatOnlyTheArchiveHas(t *testing.T) {
 		"kept":  {{MinQueueOffset: 9, MaxQueueOffset: 9, Archived: 7}, {MinQueueOffset: 3, MaxQueueOffset: 5, Archived: 3}},
 		"local": {{MinQueueOffset: 2, MaxQueueOffset: 5}},
 	}
-	if got := fmt.Sprint(newBacklog([]*config.Lag{{Topic: "kept", Group: "g"}}, queues).archived); got != "[{kept  10}]" {
+	if got := fmt.Sprint(newBacklogReport([]*config.Lag{{Topic: "kept", Group: "g"}}, queues).archived); got != "[{kept  10}]" {
 		t.Errorf("only the archive has %s", got)
 	}
 }

@@ -14,9 +14,9 @@ var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
 	"the storage cannot count the waiting retries now, so the lag may lack them").
 	WithRemedy("try again when `tandemctl status` no longer says that its index of waiting messages is behind")
 
-// backlog is what guards look at in one broker group: what each consumer group is owed, and the topics without a
-// reader.
-type backlog struct {
+// backlogReport is what guards look at in one broker group: what each consumer group is owed, and the topics
+// without a reader.
+type backlogReport struct {
 	waiting  []Waiting // by topic and consumer group
 	archived []Waiting // what only the archive has, by topic
 }
@@ -28,19 +28,19 @@ func owedMessages(row *config.Lag) int64 {
 }
 
 // readBacklogs reads the backlog of a topic, or of all topics for "". It sees all consumer groups.
-func readBacklogs(ctx context.Context, brokers []*Broker, topic string) ([]In[backlog], error) {
+func readBacklogs(ctx context.Context, brokers []*Broker, topic string) ([]In[backlogReport], error) {
 	s := newLagScan(brokers, LagFilter{Topic: topic, forGuard: true})
-	return eachWithLag(ctx, s, func(ctx context.Context, b *Broker, rows []*config.Lag) (backlog, error) {
+	return eachWithLag(ctx, s, func(ctx context.Context, b *Broker, rows []*config.Lag) (backlogReport, error) {
 		if slices.ContainsFunc(rows, func(row *config.Lag) bool { return row.GetRetries().GetUnknown() }) {
-			return backlog{}, errRetriesUnknown
+			return backlogReport{}, errRetriesUnknown
 		}
 		queues, err := storedQueues(ctx, b, topic)
-		return newBacklog(rows, queues), err
+		return newBacklogReport(rows, queues), err
 	})
 }
 
-func newBacklog(rows []*config.Lag, queues map[string][]*client.Queue) backlog {
-	var l backlog
+func newBacklogReport(rows []*config.Lag, queues map[string][]*client.Queue) backlogReport {
+	var l backlogReport
 	sums, read := map[topicReader]int64{}, map[string]bool{}
 	for _, row := range rows {
 		r := readerOf(row.GetTopic(), row.GetGroup())

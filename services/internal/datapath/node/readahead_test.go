@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// backlog is one queue of a storage in another process. A nil record is one that the filter passes over.
-type backlog struct {
+// remoteQueue is one queue of a storage in another process. A nil record is one that the filter passes over.
+type remoteQueue struct {
 	*readAhead
 	records [][]byte
 	damaged int64 // the offset at which reads fail; 0: none
@@ -27,8 +27,8 @@ type backlog struct {
 
 var errDamaged = errors.New("a record is damaged")
 
-func newBacklog(count int, bodySize func() int) *backlog {
-	b, host := &backlog{readAhead: newReadAhead(1 << 30), records: make([][]byte, count)},
+func newRemoteQueue(count int, bodySize func() int) *remoteQueue {
+	b, host := &remoteQueue{readAhead: newReadAhead(1 << 30), records: make([][]byte, count)},
 		netip.MustParseAddrPort("127.0.0.1:1")
 	for i := range b.records {
 		if size := bodySize(); size >= 0 {
@@ -43,7 +43,7 @@ func newBacklog(count int, bodySize func() int) *backlog {
 func small() int { return 10 }
 
 // get answers by the storage's rules.
-func (b *backlog) get(req *storagev1.GetRequest, _ Padding) (ReadResult, error) {
+func (b *remoteQueue) get(req *storagev1.GetRequest, _ Padding) (ReadResult, error) {
 	b.calls++
 	resp := &storagev1.GetResponse{NextQueueOffset: req.GetQueueOffset(), MaxQueueOffset: int64(len(b.records))}
 	for size := 0; resp.GetNextQueueOffset() < resp.GetMaxQueueOffset(); resp.NextQueueOffset++ {
@@ -68,7 +68,7 @@ func pullAt(offset int64) *storagev1.GetRequest {
 }
 
 // pull makes so many pulls from an offset, or fewer if one fails, and returns the next offset.
-func (b *backlog) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
+func (b *remoteQueue) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
 	for range pulls {
 		got, err := b.read(context.Background(), by, pullAt(offset), Padding{}, b.get)
 		if err != nil {
@@ -96,7 +96,7 @@ func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
 		"wide pulls, a slow consumer":  {256, 0, largeReadTimePerSlot, []int32{256, 256, 256}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b, by, req := newBacklog(3000, kibibyte), new(coordinator.Serving), pullAt(0)
+			b, by, req := newRemoteQueue(3000, kibibyte), new(coordinator.Serving), pullAt(0)
 			var asked []int32
 			get := func(req *storagev1.GetRequest, _ Padding) (ReadResult, error) {
 				asked = append(asked, req.GetMaxMessages())
@@ -119,7 +119,7 @@ func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
 
 func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBacklog(2000, kibibyte)
+		b := newRemoteQueue(2000, kibibyte)
 		for range maxSlots {
 			b.pull(new(coordinator.Serving), 0, 11) // into its second read ahead
 		}
@@ -143,7 +143,7 @@ func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 
 func TestAProcessWithLittleMemoryReadsLessAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBacklog(2000, kibibyte)
+		b := newRemoteQueue(2000, kibibyte)
 		b.readAhead = newReadAhead(48 << 20)
 		for range maxSlots {
 			b.pull(new(coordinator.Serving), 0, 2)
@@ -158,7 +158,7 @@ func TestEachAnswerIsTheStoragesOwn(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
 			random, by := rand.New(rand.NewPCG(seed, 1)), new(coordinator.Serving)
-			b := newBacklog(2000, func() int { return random.IntN(3000) - 1000 })
+			b := newRemoteQueue(2000, func() int { return random.IntN(3000) - 1000 })
 			for offset := int64(0); offset < 2000; {
 				req := pullAt(offset)
 				req.MaxMessages, req.MaxBytes = 1+random.Int32N(40), 1+random.Int32N(60_000)
@@ -193,9 +193,9 @@ func endsARead(got, want ReadResult) bool {
 // After a truncation the same offsets name other messages.
 func TestNothingThatWasReadBeforeACheckIsUsedAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBacklog(1000, small)
+		b := newRemoteQueue(1000, small)
 		offset := b.pull(new(coordinator.Serving), 0, 3)
-		b.records = newBacklog(1000, func() int { return 500 }).records
+		b.records = newRemoteQueue(1000, func() int { return 500 }).records
 		got, err := b.read(t.Context(), new(coordinator.Serving), pullAt(offset), Padding{}, b.get)
 		if err != nil || len(got.GetRecords()[0]) < 500 {
 			t.Errorf("got a record of the old log: %v", err)
@@ -205,7 +205,7 @@ func TestNothingThatWasReadBeforeACheckIsUsedAfterIt(t *testing.T) {
 
 func TestAConsumerGetsAllMessagesBeforeADamagedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBacklog(1000, small)
+		b := newRemoteQueue(1000, small)
 		b.damaged = 5 * 32
 		if end := b.pull(new(coordinator.Serving), 0, 10); end != b.damaged {
 			t.Errorf("the pulls have ended at %d", end)
@@ -215,7 +215,7 @@ func TestAConsumerGetsAllMessagesBeforeADamagedOne(t *testing.T) {
 
 func TestASlowConsumerIsNotReadAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, by, offset := newBacklog(1000, small), new(coordinator.Serving), int64(0)
+		b, by, offset := newRemoteQueue(1000, small), new(coordinator.Serving), int64(0)
 		for range 5 {
 			offset = b.pull(by, offset, 1)
 			<-time.After(maxPullGap + 1)
@@ -228,7 +228,7 @@ func TestASlowConsumerIsNotReadAhead(t *testing.T) {
 
 func TestWhatIsReadAheadIsBoundedAndFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBacklog(1000, small)
+		b := newRemoteQueue(1000, small)
 		for range 3 * maxSlots {
 			b.pull(new(coordinator.Serving), 0, 3)
 		}
@@ -246,7 +246,7 @@ func TestWhatIsReadAheadIsBoundedAndFreed(t *testing.T) {
 
 func TestConsumersThatHaveLeftGiveWayToABusyOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, by := newBacklog(1000, small), new(coordinator.Serving)
+		b, by := newRemoteQueue(1000, small), new(coordinator.Serving)
 		for range maxSlots {
 			b.pull(new(coordinator.Serving), 0, 3)
 		}
@@ -259,7 +259,7 @@ func TestConsumersThatHaveLeftGiveWayToABusyOne(t *testing.T) {
 	})
 }
 
-func (b *backlog) size() (holding, runs int) {
+func (b *remoteQueue) size() (holding, runs int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.usedBufferSlots, len(b.series)
@@ -267,7 +267,7 @@ func (b *backlog) size() (holding, runs int) {
 
 func TestOnlyWhatWasReadAheadIsHandedOutAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, by := newBacklog(4*smallReadMessages, small), new(coordinator.Serving)
+		b, by := newRemoteQueue(4*smallReadMessages, small), new(coordinator.Serving)
 		offset := b.pull(by, 0, 2)
 		if _, ok := b.readBuffered(new(coordinator.Serving), pullAt(offset), Padding{}); ok {
 			t.Error("records from before a check are handed out")

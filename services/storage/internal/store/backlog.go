@@ -21,9 +21,9 @@ const (
 	maxDrainTime, sheddingTime = 2 * backlogTime, 2 * time.Second
 )
 
-// backlog is the part of an epoch's log that the slaves, or the disk, still lack. It bounds that part by making appends
-// wait in the order of their arrival.
-type backlog struct {
+// logBacklog is the part of an epoch's log that the slaves, or the disk, still lack. It bounds that part by making
+// appends wait in the order of their arrival.
+type logBacklog struct {
 	log Log
 	// progress returns the watermark below which nothing is lacking. Until its first move, start stands for it.
 	progress func() *watermark.Mark
@@ -77,15 +77,15 @@ func (s backlogState) drainTime(further int) time.Duration {
 	return min(takes*4/5, maxDrainTime)
 }
 
-func newBacklog(log Log, progress func() *watermark.Mark, start int64, size func(recent int64) int64) *backlog {
-	return &backlog{log: log, progress: progress, start: start, size: size}
+func newLogBacklog(log Log, progress func() *watermark.Mark, start int64, size func(recent int64) int64) *logBacklog {
+	return &logBacklog{log: log, progress: progress, start: start, size: size}
 }
 
 // isFree reports whether an append may go ahead without a look at the backlog.
-func (b *backlog) isFree() bool { return b.line.isEmpty() && b.log.End() < b.freeUpTo.Load() }
+func (b *logBacklog) isFree() bool { return b.line.isEmpty() && b.log.End() < b.freeUpTo.Load() }
 
 // look measures the backlog.
-func (b *backlog) look() backlogState {
+func (b *logBacklog) look() backlogState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, s := time.Now(), backlogState{mark: b.progress()}
@@ -122,7 +122,7 @@ func (b *backlog) look() backlogState {
 }
 
 // addSample leaves out the times at which nothing has changed, so that a pause does not pass for a low rate.
-func (b *backlog) addSample(s backlogSample) {
+func (b *logBacklog) addSample(s backlogSample) {
 	const samplesKept = 32
 	last := b.lastSample
 	if s.full && !last.full || s.done != last.done && s.at.Sub(last.at) >= backlogTime/samplesKept {
@@ -131,11 +131,11 @@ func (b *backlog) addSample(s backlogSample) {
 }
 
 // isCrowded reports whether an append would wait.
-func (b *backlog) isCrowded() bool { return !b.isFree() && (!b.line.isEmpty() || b.look().isFull()) }
+func (b *logBacklog) isCrowded() bool { return !b.isFree() && (!b.line.isEmpty() || b.look().isFull()) }
 
 // awaitRoom waits until a place is the first in the line, and there is room. The error is context.DeadlineExceeded at
 // the deadline, or the error of ctx.
-func (b *backlog) awaitRoom(ctx context.Context, p *place, deadline time.Time) (backlogState, error) {
+func (b *logBacklog) awaitRoom(ctx context.Context, p *place, deadline time.Time) (backlogState, error) {
 	for {
 		if err := b.line.awaitTurn(ctx, p, deadline); err != nil {
 			return backlogState{}, err
@@ -152,7 +152,7 @@ func (b *backlog) awaitRoom(ctx context.Context, p *place, deadline time.Time) (
 }
 
 // refuse gives a put the outcome that there is no room for it.
-func (b *backlog) refuse(e *entry) {
+func (b *logBacklog) refuse(e *entry) {
 	e.fail(ErrNoRoom)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,7 +162,7 @@ func (b *backlog) refuse(e *entry) {
 // awaitOwnRoom waits until the store may append a record of its own. These records come one by one, and would get
 // little in a line with the large groups of producers. So they may add a quarter of the backlog's size each time that
 // it has been worked off. A larger share, which comes without warning, would make the admitted sends late.
-func (b *backlog) awaitOwnRoom(ctx context.Context, bytes int, deadline time.Time) error {
+func (b *logBacklog) awaitOwnRoom(ctx context.Context, bytes int, deadline time.Time) error {
 	for !b.isFree() {
 		s := b.look()
 		if !s.isFull() && b.line.isEmpty() || s.hasEnded() {
@@ -180,7 +180,7 @@ func (b *backlog) awaitOwnRoom(ctx context.Context, bytes int, deadline time.Tim
 }
 
 // takeOwnCredit grants bytes to the store's own records, or returns the offset that must be worked off first.
-func (b *backlog) takeOwnCredit(s backlogState, bytes int) (from int64, granted bool) {
+func (b *logBacklog) takeOwnCredit(s backlogState, bytes int) (from int64, granted bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ownCredit <= 0 {

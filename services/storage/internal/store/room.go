@@ -26,11 +26,11 @@ const (
 )
 
 // newBacklogs returns the backlogs of the slaves and of the disk, for an epoch that begins at an offset.
-func (s *Store) newBacklogs(start int64) (unconfirmed, unflushed *backlog) {
+func (s *Store) newBacklogs(start int64) (unconfirmed, unflushed *logBacklog) {
 	confirmed := func() *watermark.Mark { return s.o.Confirming.Acked(s.o.Required) }
-	unconfirmed = newBacklog(s.log, confirmed, start, func(recent int64) int64 { return max(recent, minUnconfirmed) })
+	unconfirmed = newLogBacklog(s.log, confirmed, start, func(recent int64) int64 { return max(recent, minUnconfirmed) })
 	// A new master may have inherited more unflushed bytes than it would have let in, and then waits for them.
-	unflushed = newBacklog(s.log, s.log.Flushed, 0, func(int64) int64 {
+	unflushed = newLogBacklog(s.log, s.log.Flushed, 0, func(int64) int64 {
 		flushed := s.log.Flushed().Load()
 		return s.log.FlushLimit() - flushed
 	})
@@ -93,7 +93,7 @@ func flushDeadline(p *Pending) (time.Time, bool) { return p.flushBy, p.flushed !
 
 // awaitRoom waits in a backlog's line, and refuses the puts for which the room comes too late. It reports false if
 // there is no room yet, and has then refused at least one put.
-func (g *putGroup) awaitRoom(b *backlog, p *place, entries []entry, deadlineOf deadlineFunc) bool {
+func (g *putGroup) awaitRoom(b *logBacklog, p *place, entries []entry, deadlineOf deadlineFunc) bool {
 	var soonest *entry
 	var giveUpAt time.Time
 	for i := range entries {

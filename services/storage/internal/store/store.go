@@ -213,7 +213,7 @@ type epoch struct {
 
 	spellings *spellings
 
-	unconfirmed, unflushed *backlog
+	unconfirmed, unflushed *logBacklog
 }
 
 type queueKey struct {

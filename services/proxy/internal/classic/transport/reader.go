@@ -10,14 +10,14 @@ type Reader struct {
 	conn             *Conn
 	in               *bufio.Reader
 	socketReader     socketReader
-	backlog          backlog
+	delay            delayEstimate
 	startStaged      func()
 	hasQueuedAnswers bool // the reader has queued answers, and must start the write
 }
 
 // NewReader returns the reader of a connection. It may be called once.
 func (c *Conn) NewReader() *Reader {
-	return &Reader{conn: c, backlog: newBacklog(), startStaged: func() {}}
+	return &Reader{conn: c, delay: newDelayEstimate(), startStaged: func() {}}
 }
 
 // Run calls serveFrame for each frame that begins to arrive, until that or the connection fails. The caller may put
