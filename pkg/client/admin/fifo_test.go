@@ -90,7 +90,8 @@ func TestABacklogNamesConsumedMessagesThatOnlyTheArchiveHas(t *testing.T) {
 		"kept":  {{MinQueueOffset: 9, MaxQueueOffset: 9, Archived: 7}, {MinQueueOffset: 3, MaxQueueOffset: 5, Archived: 3}},
 		"local": {{MinQueueOffset: 2, MaxQueueOffset: 5}},
 	}
-	if got := fmt.Sprint(newBacklogReport([]*config.Lag{{Topic: "kept", Group: "g"}}, queues).archived); got != "[{kept  10}]" {
+	kept := []*config.Lag{{Topic: "kept", Group: "g"}}
+	if got := fmt.Sprint(newBacklogReport(kept, queues).archived); got != "[{kept  10}]" {
 		t.Errorf("only the archive has %s", got)
 	}
 }

@@ -27,14 +27,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
+	"github.com/tandemlog/tandem/services/internal/datapath/inprocess"
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// consuming is a node.ConsumeClient with the services behind it.
+// consuming is a consume.Client with the services behind it.
 type consuming struct {
 	*readRig
-	groupnode.ConsumeClient
+	consume.Client
 	inProcess, onLanes bool
 }
 
@@ -46,7 +47,7 @@ func withEachConsumer(t *testing.T, test func(*testing.T, consuming)) {
 			t.Parallel()
 			inProcess := way == "in the process"
 			r := startReadRig(t, inProcess)
-			if offered := groupnode.CoordinatorFinder(nil)(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
+			if offered := inprocess.CoordinatorFinder(nil)(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
 				t.Fatalf("the coordinator is offered: %v", offered)
 			}
 			storage := client.Options{Addresses: []string{r.cfg.Storage.Advertise}}
@@ -56,11 +57,11 @@ func withEachConsumer(t *testing.T, test func(*testing.T, consuming)) {
 			c, err := coordinator.Dial(coordinator.Options{
 				Storage:   storage,
 				Config:    config.Options{Addresses: []string{r.cfg.ConfigSync.Advertise}},
-				InProcess: groupnode.CoordinatorFinder(nil), InProcessStorage: groupnode.StorageFinder(nil),
+				InProcess: inprocess.CoordinatorFinder(nil), InProcessStorage: inprocess.StorageFinder(nil),
 			})
 			r.must(err)
 			t.Cleanup(func() { _ = c.Close() })
-			test(t, consuming{r, groupnode.NewConsumeClient(nil, c), inProcess, way == "on lanes"})
+			test(t, consuming{r, consume.NewClient(nil, c), inProcess, way == "on lanes"})
 		})
 	}
 }
@@ -101,9 +102,9 @@ func (c untilALaneCarries) Invoke(ctx context.Context, method string, req, reply
 	}
 }
 
-func (c consuming) read(req *storagev1.GetRequest) (groupnode.ReadResult, error) {
+func (c consuming) read(req *storagev1.GetRequest) (consume.ReadResult, error) {
 	req.Topic = cmp.Or(req.GetTopic(), "orders")
-	return c.Read(c.bounded(), &coordinator.Serving{}, req, groupnode.Padding{Front: 100, PerRecord: 50})
+	return c.Read(c.bounded(), &coordinator.Serving{}, req, consume.Padding{Front: 100, PerRecord: 50})
 }
 
 func TestConsumerReadsRecords(t *testing.T) {
@@ -166,7 +167,7 @@ func TestAnswersOfAReadAheadShareNoBuffer(t *testing.T) {
 	withEachConsumer(t, func(t *testing.T, c consuming) {
 		const stored = 300
 		c.store(stored)
-		room := groupnode.Padding{Front: 100, PerRecord: 50}
+		room := consume.Padding{Front: 100, PerRecord: 50}
 		for _, tc := range []struct {
 			tags  string
 			sizes []int32
@@ -208,7 +209,7 @@ func TestConsumerRefusesReads(t *testing.T) {
 		got, err := c.read(&storagev1.GetRequest{})
 		c.must(err)
 		other := &coordinator.Serving{EpochId: got.GetEpochId() ^ 1}
-		_, err = c.Read(c.bounded(), other, &storagev1.GetRequest{Topic: "orders"}, groupnode.Padding{})
+		_, err = c.Read(c.bounded(), other, &storagev1.GetRequest{Topic: "orders"}, consume.Padding{})
 		if !errors.Is(err, coordinator.ErrOtherLog) {
 			t.Errorf("a position in another log: %v", err)
 		}
@@ -299,7 +300,7 @@ func TestConsumerLeasesAndSettles(t *testing.T) {
 		if _, what = c.lease("g", "orders", 1); !slices.Equal(what, []string{"2/2"}) {
 			t.Errorf("leased again: %v", what)
 		}
-		var dead groupnode.ReadResult
+		var dead consume.ReadResult
 		testkit.Eventually(t, "the dead letter", func() bool {
 			var err error
 			dead, err = c.read(&storagev1.GetRequest{Topic: "%DLQ%g"})

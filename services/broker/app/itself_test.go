@@ -9,7 +9,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
+	"github.com/tandemlog/tandem/services/internal/datapath/inprocess"
 )
 
 // Behind a port mapping, nothing on the broker's own machine listens at the addresses that it advertises.
@@ -23,7 +24,7 @@ func TestABrokerNeedsNoSocketAtItsAdvertisedAddresses(t *testing.T) {
 	r.must(err)
 	defer c.Close()
 	r.store(1)
-	consumer := consuming{readRig: r, ConsumeClient: groupnode.NewConsumeClient(nil, c)}
+	consumer := consuming{readRig: r, ConsumeClient: consume.NewClient(nil, c)}
 	if _, what := consumer.lease("g", "orders", 1); !slices.Equal(what, []string{"0/1"}) {
 		t.Errorf("leased %v", what)
 	}
@@ -33,7 +34,7 @@ func TestATransactionEndsAlikeInBothWays(t *testing.T) {
 	withEachConsumer(t, func(t *testing.T, c consuming) {
 		c.store(1)
 		nodes, err := client.Dial(c.bounded(), client.Options{
-			Addresses: []string{c.cfg.Storage.Advertise}, InProcess: groupnode.TransactionStorageFinder(nil),
+			Addresses: []string{c.cfg.Storage.Advertise}, InProcess: inprocess.TransactionStorageFinder(nil),
 		})
 		c.must(err)
 		defer nodes.Close()

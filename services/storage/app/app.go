@@ -26,8 +26,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/datapath/inprocess"
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 	"github.com/tandemlog/tandem/services/internal/shape"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -461,7 +461,7 @@ func (a *app) openServer() error {
 // serve answers calls until ctx ends: over gRPC, and from the other services of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
 	offered := rpc.NewLocalStorage(a.inProcess, &rpc.Delivery{Service: a.delivery}, a.server)
-	withdraw := groupnode.RegisterStorage(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
+	withdraw := inprocess.RegisterStorage(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
 	defer withdraw()
 	defer context.AfterFunc(ctx, withdraw)()
 	return a.server.Serve(ctx, ln)

@@ -18,14 +18,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
 // appenderRig is a proxy's Appender before a broker group.
 type appenderRig struct {
-	*groupnode.Appender
+	*produce.Appender
 	t *testing.T
 }
 
@@ -47,7 +47,7 @@ func appenderWith(t *testing.T, o client.Options, nodes ...*node) *appenderRig {
 	o.Addresses = addresses
 	c, err := client.Dial(t.Context(), o)
 	testkit.Must(t, err)
-	a := groupnode.NewAppender(nil, c)
+	a := produce.NewAppender(nil, c)
 	t.Cleanup(func() {
 		a.Close()
 		_ = c.Close()
@@ -80,14 +80,14 @@ func withEachAppender(t *testing.T, test func(t *testing.T, start func(nodes ...
 
 const appendedTopic = "appended"
 
-func putOf(bodies ...string) (p groupnode.Put) {
+func putOf(bodies ...string) (p produce.Put) {
 	for _, body := range bodies {
-		p.Messages = append(p.Messages, groupnode.Message{Topic: appendedTopic, Body: []byte(body)})
+		p.Messages = append(p.Messages, produce.Message{Topic: appendedTopic, Body: []byte(body)})
 	}
 	return p
 }
 
-func (r *appenderRig) mustAppend(p groupnode.Put) []*client.Result {
+func (r *appenderRig) mustAppend(p produce.Put) []*client.Result {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), testkit.Patience)
 	defer cancel()
@@ -103,7 +103,7 @@ func TestAnAppenderStoresAllOfAMessage(t *testing.T) {
 		g := group(t, syncMaster, 1)
 		r := start(g...)
 		props := map[string]string{"TAGS": "a", "KEYS": "k l", "UNIQ_KEY": "id", "größe": "1"}
-		one := r.mustAppend(groupnode.Put{Messages: []groupnode.Message{{
+		one := r.mustAppend(produce.Put{Messages: []produce.Message{{
 			Topic: appendedTopic, Flag: 7, SysFlag: 1, ReconsumeTimes: 3, BornTimestamp: 1234, Body: []byte("one"),
 			BornHost: netip.MustParseAddrPort("[2001:db8::1]:7"), Properties: sendgroup.EncodeProperties(props),
 		}}})[0]
@@ -131,7 +131,7 @@ func TestAnAppenderNamesWhatItRefuses(t *testing.T) {
 		n := alone(t)
 		r, beyond := start(n), putOf("x")
 		beyond.QueueID = 1000
-		for field, p := range map[string]groupnode.Put{
+		for field, p := range map[string]produce.Put{
 			"message.queue_id": beyond, "message.body": putOf(strings.Repeat("x", int(n.cfg.MaxMessageSize)+1)),
 		} {
 			_, err := r.Append(t.Context(), &p)
@@ -207,7 +207,7 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 		ended := make(chan error)
 		go func() {
 			p := putOf("hung")
-			p.RetryPolicy, p.Messages[0].Properties = groupnode.RetryEvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
+			p.RetryPolicy, p.Messages[0].Properties = produce.RetryEvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
 			_, err := r.Append(ctx, &p)
 			ended <- err
 		}()
@@ -227,7 +227,7 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 }
 
 // appenderBetween returns an appender that uses the first node in its process, and reaches the second over gRPC.
-func appenderBetween(t *testing.T, own, other *node) *groupnode.Appender {
+func appenderBetween(t *testing.T, own, other *node) *produce.Appender {
 	t.Helper()
 	a := appenderTo(t, other).Appender
 	a.SetMaster(own.cfg.Listen)
@@ -265,7 +265,7 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 		}
 		late.Wait()
 		a.SetMaster(other.cfg.Listen)
-		if err := <-first; !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, groupnode.ErrReplaced) {
+		if err := <-first; !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, produce.ErrReplaced) {
 			t.Errorf("the hung put ends with %v", err)
 		}
 		_, err := a.Append(t.Context(), new(putOf("elsewhere")))
@@ -303,7 +303,7 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 			ended := make(chan error, 2)
 			send := func(body string) {
 				p := putOf(body)
-				p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), groupnode.RetryEvenIfUnknown
+				p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), produce.RetryEvenIfUnknown
 				p.Messages[0].Properties = []byte("UNIQ_KEY\x01id\x02")
 				lines.Take(sendorder.Queue{}, p.OrderTicket)
 				go func() {
@@ -336,7 +336,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 			return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
 		})
 		var lines sendorder.Lines
-		puts := []groupnode.Put{putOf("first"), putOf("second"), putOf("third")}
+		puts := []produce.Put{putOf("first"), putOf("second"), putOf("third")}
 		for i := range puts {
 			puts[i].OrderTicket = new(sendorder.Ticket)
 			lines.Take(sendorder.Queue{}, puts[i].OrderTicket)

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
@@ -401,7 +401,7 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 		}
 		return sender.Flush(t.Context())
 	}
-	proxy := groupnode.NewAppender(nil, c)
+	proxy := produce.NewAppender(nil, c)
 	defer proxy.Close()
 	puts := map[string]func(body string) error{
 		"stream": send,
@@ -412,7 +412,7 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 		},
 		"proxy": func(body string) error {
 			put := putOf(body)
-			put.RetryPolicy = groupnode.RetryEvenIfUnknown
+			put.RetryPolicy = produce.RetryEvenIfUnknown
 			_, err := proxy.Append(t.Context(), &put)
 			return err
 		},

@@ -9,16 +9,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 )
 
 func defaultSizes(c *Config) {
 	c.MappedFileSizeCommitLog, c.MappedFileSizeConsumeQueue, c.MaxMessageSize = 64<<20, 6_000_000, record.DefaultMaxBody
 }
 
-func batchOf(topic string, count int, properties func(i int) []byte) (p groupnode.Put) {
+func batchOf(topic string, count int, properties func(i int) []byte) (p produce.Put) {
 	for i := range count {
-		p.Messages = append(p.Messages, groupnode.Message{Topic: topic, Body: []byte("x"), Properties: properties(i)})
+		p.Messages = append(p.Messages, produce.Message{Topic: topic, Body: []byte("x"), Properties: properties(i)})
 	}
 	return p
 }
@@ -34,7 +34,7 @@ func TestTheLargestBatchOfRocketMQIsStored(t *testing.T) {
 		n.cfg.MappedFileSizeCommitLog = max(n.cfg.MappedFileSizeCommitLog, 2<<20)
 		r, topic, most := start(n), strings.Repeat("t", 127), int(n.cfg.MaxMessageSize)/22
 		p := batchOf(topic, most, noProperties)
-		p.RetryPolicy = groupnode.RetryEvenIfUnknown
+		p.RetryPolicy = produce.RetryEvenIfUnknown
 		for i, result := range r.mustAppend(p) {
 			if result.GetQueueOffset() != int64(i) {
 				t.Fatalf("message %d: %v", i, result)
@@ -57,7 +57,7 @@ func TestABatchThatIsTooLargeAsAListIsStored(t *testing.T) {
 			p.Messages[i].Body = body
 			p.Messages[i].BornHost = host
 		}
-		p.RetryPolicy = groupnode.RetryEvenIfUnknown // with an id, and as a repeat, each message takes most
+		p.RetryPolicy = produce.RetryEvenIfUnknown // with an id, and as a repeat, each message takes most
 		p.EnsurePutID()
 		p.RecordOutcome(nil, client.ErrOutcomeUnknown)
 		start(alone(t, defaultSizes)).mustAppend(p)

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
@@ -24,7 +24,7 @@ func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
 		for j := range p.Messages {
 			p.Messages[j].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%s\x02", p.Messages[j].Body)
 		}
-		p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), groupnode.RetryEvenIfUnknown
+		p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), produce.RetryEvenIfUnknown
 		lines.Take(sendorder.Queue{}, p.OrderTicket)
 		all.Go(func() {
 			defer p.OrderTicket.End()

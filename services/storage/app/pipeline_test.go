@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 )
 
@@ -20,7 +20,7 @@ func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
 	var all sync.WaitGroup
 	for i := range count {
 		p := putOf(fmt.Sprint(i))
-		p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), groupnode.RetryEvenIfUnknown
+		p.OrderTicket, p.RetryPolicy = new(sendorder.Ticket), produce.RetryEvenIfUnknown
 		p.Messages[0].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%d\x02", i)
 		lines.Take(sendorder.Queue{}, p.OrderTicket)
 		bodies = append(bodies, fmt.Sprint(i))

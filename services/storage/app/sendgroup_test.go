@@ -11,17 +11,17 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 )
 
 // startedPut is a put whose first try a test starts together with others.
 type startedPut struct {
-	groupnode.Try
+	produce.Try
 	tried   chan struct{}
 	outcome func() (client.Status, error)
 }
 
-func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut {
+func (r *appenderRig) prepare(p produce.Put, limit time.Duration) *startedPut {
 	ctx, cancel := context.WithTimeout(r.t.Context(), limit)
 	r.t.Cleanup(cancel)
 	s := &startedPut{tried: make(chan struct{})}
@@ -41,8 +41,8 @@ func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut 
 	return s
 }
 
-// Tried implements groupnode.TryListener.
-func (*appenderRig) Tried(tries []*groupnode.Try) {
+// Tried implements produce.TryListener.
+func (*appenderRig) Tried(tries []*produce.Try) {
 	for _, try := range tries {
 		s, _ := try.CallerData.(*startedPut)
 		close(s.tried)
@@ -66,7 +66,7 @@ func TestTheSendsOfAGroupKeepTheirResultsAndDeadlines(t *testing.T) {
 			patient = r.prepare(putOf("patient"), 2*testkit.Patience)
 			refused, unflushed := r.prepare(beyond, testkit.Patience), r.prepare(noWait, testkit.Patience)
 			hurried := r.prepare(putOf("hurried"), 400*time.Millisecond)
-			r.StartFirstTries(0, r, []*groupnode.Try{&patient.Try, &refused.Try, &hurried.Try, &unflushed.Try})
+			r.StartFirstTries(0, r, []*produce.Try{&patient.Try, &refused.Try, &hurried.Try, &unflushed.Try})
 			if _, err := refused.outcome(); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 				t.Errorf("the send to a wrong queue: %v", err)
 			}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/inprocess"
 )
 
 // The calls in this file are Go calls if the storage runs in this process, and else gRPC calls.
@@ -25,7 +25,7 @@ func callInProcess[Q, R any](ctx context.Context, call func(context.Context, Q) 
 	return call(ctx, req)
 }
 
-func (q *Client) inProcessStorage() node.InProcessQueueReader {
+func (q *Client) inProcessStorage() inprocess.QueueReader {
 	if q.FindInProcess == nil {
 		return nil
 	}

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/inprocess"
 )
 
 // hungStorage is a storage of this process. It answers a watch once, and nothing else.
 type hungStorage struct {
-	node.InProcessQueueReader
+	inprocess.QueueReader
 	answer func(*storagev1.WatchQueuesResponse) error
 }
 
@@ -35,7 +35,7 @@ func (s *hungStorage) WatchQueues(
 
 func TestAGoCallWithoutADeadlineEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &Client{FindInProcess: func() node.InProcessQueueReader { return &hungStorage{} }}
+		q := &Client{FindInProcess: func() inprocess.QueueReader { return &hungStorage{} }}
 		if _, err := q.ListBounds(t.Context(), "orders", 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
@@ -45,7 +45,7 @@ func TestAGoCallWithoutADeadlineEnds(t *testing.T) {
 func TestNoAnswerOutlivesAWatchInTheProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local, handled := &hungStorage{}, 0
-		q := &Client{FindInProcess: func() node.InProcessQueueReader { return local }}
+		q := &Client{FindInProcess: func() inprocess.QueueReader { return local }}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := q.WatchBounds(ctx, 1, func(BoundsByTopic, bool) {

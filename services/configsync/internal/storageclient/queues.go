@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/statusdelta"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/inprocess"
 )
 
 // ErrBeyondEnd refuses an offset after the queue's next one.
@@ -73,7 +73,7 @@ func (e BoundsByTopic) hasUnknownMax() bool {
 // Client asks a storage for its queues and keeps their ends. Safe for concurrent use.
 type Client struct {
 	// FindInProcess returns the storage while it runs in this process, else nil. It may be set before the first call.
-	FindInProcess func() node.InProcessQueueReader
+	FindInProcess func() inprocess.QueueReader
 
 	messageClient  storagev1.MessageServiceClient
 	adminClient    storagev1.StorageAdminServiceClient

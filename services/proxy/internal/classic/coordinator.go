@@ -10,7 +10,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/pulls"
@@ -85,7 +85,7 @@ func (s coordinatorStream) handleNote(note *configsyncv1.ClientNote, work *sync.
 func (s coordinatorStream) awaitFirstUse(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
-	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, node.IdleHeader, "1"))
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, consume.IdleHeader, "1"))
 	defer cancel()
 	watcher.Go(func() {
 		for pause := (backoff.Backoff{Min: time.Second, Max: 10 * time.Second}); ctx.Err() == nil; pause.Wait(ctx) {

@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -18,7 +18,7 @@ func Described(topic string, m *client.Message) rights.Message {
 }
 
 // CheckCopies checks the right to put messages if they are retries or dead letters.
-func (c *Core) CheckCopies(ctx context.Context, who access.Caller, all ...node.Message) error {
+func (c *Core) CheckCopies(ctx context.Context, who access.Caller, all ...produce.Message) error {
 	if !rights.IsCopy(all[0].Topic) || who.Unrestricted() {
 		return nil
 	}

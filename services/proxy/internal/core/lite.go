@@ -342,7 +342,7 @@ func (m *LiteMember) receive(
 		}
 		asked := time.Now()
 		request.Wait = max(end.Sub(asked), 0)
-		batch, err = b.DataPath.Receive(ctx, request)
+		batch, err = b.Consumer.Receive(ctx, request)
 		if errors.Is(err, coordinator.ErrRepeatLite) {
 			continue
 		}

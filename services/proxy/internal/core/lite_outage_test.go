@@ -25,7 +25,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -36,7 +36,7 @@ type liteWorld struct {
 	configsyncv1.UnimplementedConfigAdminServiceServer
 	configsyncv1.UnimplementedSubscriptionGroupServiceServer
 	configsyncv1.UnimplementedTopicServiceServer
-	node.ConsumeClient
+	consume.Client
 	network.Sockets
 
 	t        *testing.T
@@ -85,7 +85,7 @@ func inLiteWorld(t *testing.T, shares int, f func(*liteWorld)) {
 			t.Fatal(err)
 		}
 		w.core, w.broker = New(Options{Log: log, Meter: noop.Meter{}}, cluster), cluster.Broker("b")
-		w.broker.DataPath.ConsumeClient, w.topic.QueueDatas =
+		w.broker.Consumer, w.topic.QueueDatas =
 			w, slices.Repeat([]route.QueueData{{Broker: w.broker}}, shares)
 		w.member = NewLiteMember(Subscription{"g", "t"}, "c", nil)
 		w.member.apply(&coordinator.LiteChange{Add: []string{"x", "y"}, Replace: true}, time.Now())

@@ -173,7 +173,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 		request.Lite, request.Tags, request.Match = true, "", nil // lite topics have no filters
 		batch, err = r.terms.liteMember(ctx).receive(ctx, r.topic, b, request)
 	} else {
-		batch, err = b.DataPath.Receive(ctx, request)
+		batch, err = b.Consumer.Receive(ctx, request)
 	}
 	switch {
 	case err == nil && len(batch.Messages) == 0:

@@ -12,7 +12,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -20,7 +20,7 @@ import (
 const usualProperties = 192
 
 // incoming returns a checked message as the storage takes it.
-func incoming(m *v2.Message, from netip.AddrPort, sender string) node.Message {
+func incoming(m *v2.Message, from netip.AddrPort, sender string) produce.Message {
 	sys, props := m.GetSystemProperties(), make([]byte, 0, usualProperties)
 	set := func(name, value string) {
 		if name != "" && value != "" { // a record cannot hold an empty name or value; RocketMQ drops such a pair too
@@ -59,7 +59,7 @@ func incoming(m *v2.Message, from netip.AddrPort, sender string) node.Message {
 	} else if at := sys.GetDeliveryTimestamp(); at != nil { // a transactional message is delivered at its commit
 		set(propDeliverAt, strconv.FormatInt(max(1, at.AsTime().UnixMilli()), 10))
 	}
-	out := node.Message{Topic: m.GetTopic().GetName(), Body: m.GetBody(), Properties: props, BornHost: from}
+	out := produce.Message{Topic: m.GetTopic().GetName(), Body: m.GetBody(), Properties: props, BornHost: from}
 	if born := sys.GetBornTimestamp(); born.IsValid() {
 		out.BornTimestamp = max(0, born.AsTime().UnixMilli())
 	}

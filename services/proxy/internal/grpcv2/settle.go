@@ -49,7 +49,7 @@ func (s *Server) acknowledge(
 		}
 	}
 	route.DoAll(slices.Collect(maps.Keys(handles)), func(b *route.Broker) error {
-		for n, err := range b.DataPath.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
+		for n, err := range b.Consumer.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
 			i := places[b][n]
 			results[i].Status = statusOf(s.forgive(ctx, "AckMessage", receipts[i], err))
 			endSpan(spans[i], results[i].GetStatus())
@@ -101,7 +101,7 @@ func (s *Server) ChangeInvisibleDuration(
 		if req.GetSuspend() {
 			return r.broker.Coordinator.Suspend(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
 		}
-		return r.broker.DataPath.ChangeInvisible(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
+		return r.broker.Consumer.ChangeInvisible(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
 	}
 	status := s.settle(ctx, "ChangeInvisibleDuration", "postpone", req, change)
 	return &v2.ChangeInvisibleDurationResponse{Status: status, ReceiptHandle: req.GetReceiptHandle()}, nil
@@ -113,7 +113,7 @@ func (s *Server) ForwardMessageToDeadLetterQueue(
 ) (*v2.ForwardMessageToDeadLetterQueueResponse, error) {
 	const method = "ForwardMessageToDeadLetterQueue"
 	status := s.settle(ctx, method, "dead-letter", req, func(ctx context.Context, sub core.Subscription, r receipt) error {
-		return r.broker.DataPath.DeadLetter(ctx, sub.Group, sub.Topic, r.handle)
+		return r.broker.Consumer.DeadLetter(ctx, sub.Group, sub.Topic, r.handle)
 	})
 	return &v2.ForwardMessageToDeadLetterQueueResponse{Status: status}, nil
 }

@@ -22,8 +22,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
+	"github.com/tandemlog/tandem/services/internal/datapath/inprocess"
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
@@ -61,8 +63,9 @@ type Broker struct {
 	Name string
 	// TxAndRecallClient ends transactions and recalls messages.
 	TxAndRecallClient *client.Producer
-	// DataPath appends, reads, leases and settles messages.
-	DataPath node.Node
+	// Appender stores messages, and Consumer reads, leases and settles them.
+	Appender *produce.Appender
+	Consumer consume.Client
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
@@ -199,13 +202,13 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 		Storage: client.Options{
 			Addresses: a.Storages, TLS: c.opts.TLS, MaxMessage: c.opts.MaxMessageBytes, TracerProvider: c.opts.Tracer,
 			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network,
-			InProcess: node.TransactionStorageFinder(c.opts.Network), WrapConnection: lanes.Wrap,
+			InProcess: inprocess.TransactionStorageFinder(c.opts.Network), WrapConnection: lanes.Wrap,
 		},
 		Config: config.Options{
 			Addresses: a.ConfigSyncs, TLS: c.opts.TLS, TryTimeout: time.Second, TracerProvider: c.opts.Tracer,
 			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network, Conns: c.configSyncConns,
 		},
-		InProcess: node.CoordinatorFinder(c.opts.Network), InProcessStorage: node.StorageFinder(c.opts.Network),
+		InProcess: inprocess.CoordinatorFinder(c.opts.Network), InProcessStorage: inprocess.StorageFinder(c.opts.Network),
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
 				c.opts.Log.Warn("messages will be handed out again", slog.String("broker", a.Name),
@@ -228,10 +231,7 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, roster: r,
 		cluster: c, TxAndRecallClient: storage.Producer(client.ProducerOptions{}),
-		DataPath: node.Node{
-			Appender:      node.NewAppender(c.opts.Network, storage),
-			ConsumeClient: node.NewConsumeClient(c.opts.Network, groups),
-		},
+		Appender: produce.NewAppender(c.opts.Network, storage), Consumer: consume.NewClient(c.opts.Network, groups),
 	}
 	b.health.storageBeats, b.health.configSyncBeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
 	b.topicCache.fetch, b.topicCache.runInBackground = observed(&b.responsiveness, b.fetchTopic), c.runInBackground
@@ -243,7 +243,7 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 func (c *Cluster) Close() (err error) {
 	c.stopLookups()
 	for _, b := range c.brokers {
-		b.DataPath.Close()
+		b.Appender.Close()
 		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.configSync.Close())
 	}
 	return errors.Join(err, c.configSyncConns.Close())

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest/configtest"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 )
 
 // coldStorage is a master whose reads wait until their callers give up.
@@ -66,7 +66,7 @@ func TestReadsThatWaitHoldUpNoProducer(t *testing.T) {
 	defer cancel()
 	b := c.brokers[0]
 	reader.Go(func() {
-		_, _ = b.DataPath.ReadUnbuffered(ctx, new(coordinator.Serving), new(storagev1.GetRequest), node.Padding{})
+		_, _ = b.Consumer.ReadUnbuffered(ctx, new(coordinator.Serving), new(storagev1.GetRequest), consume.Padding{})
 	})
 	select {
 	case <-storage.reading:

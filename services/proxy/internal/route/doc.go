@@ -1,7 +1,7 @@
 // Package route knows the broker groups behind a proxy: which of them accept writes, which topics and consumer groups
 // each has, and where a message goes.
 //
-// Each Broker has a node.Node, through which both protocols append, read, lease and settle.
+// Each Broker has an Appender and a Consumer, through which both protocols append, read, lease and settle.
 //
 // Entries of the tables are cached and refreshed in the background, so a send waits for no lookup, and the last known
 // entry serves while config sync is away. A message without an ordering key goes to the queues in turn, and to another

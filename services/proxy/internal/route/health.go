@@ -132,7 +132,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			log.Log(ctx, failure.Failed(""), "the broker group has no writable master", slog.Any("error", err))
 			return
 		}
-		b.DataPath.SetMaster(master)
+		b.Appender.SetMaster(master)
 		c.everReachedMaster.Store(true)
 		failure.Worked()
 		log.Info("master found", slog.String("address", master))

@@ -23,7 +23,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -139,7 +139,7 @@ func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *route.Broke
 
 func TestAnIdleProxyMakesFewCalls(t *testing.T) {
 	besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *route.Broker) {
-		go b.Coordinator.ServePullers(metadata.AppendToOutgoingContext(t.Context(), node.IdleHeader, "1"), nil)
+		go b.Coordinator.ServePullers(metadata.AppendToOutgoingContext(t.Context(), consume.IdleHeader, "1"), nil)
 		idle := m.callsWithin(time.Minute)
 		if idle > 160 || !b.Up() || !b.RouteReport().GetHasLeader() {
 			t.Errorf("%d calls in a minute; master: %v, leader: %v", idle, b.Up(), b.RouteReport().GetHasLeader())

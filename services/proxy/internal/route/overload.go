@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/datapath/admission"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 )
 
 // Bottleneck is the part of a broker group that limits its sends.
@@ -59,7 +59,7 @@ func (o *overload) count() {
 
 // RefuseSend counts a send that the broker group has no time for, and returns the error for its client.
 func (b *Broker) RefuseSend(work int64) error {
-	b.DataPath.Admission.Refused(work)
+	b.Appender.Admission.Refused(work)
 	b.overload.count()
 	return grpcx.ErrOverloaded
 }
@@ -75,15 +75,15 @@ func (b *Broker) LastRefusal() (time.Time, Bottleneck) {
 // admit refuses a batch for which the broker group has no time, unless an earlier try may be stored.
 func (b *Broker) admit(ctx context.Context, batch *Batch) error {
 	deadline, bounded := ctx.Deadline()
-	if !batch.NeedsAdmission || !bounded || !b.DataPath.Admission.IsCongested() || batch.MayBeStored() {
+	if !batch.NeedsAdmission || !bounded || !b.Appender.Admission.IsCongested() || batch.MayBeStored() {
 		return nil
 	}
 	size := 0
 	for i := range batch.Messages {
 		size += len(batch.Messages[i].Body)
 	}
-	r := admission.Request{Sender: batch.Sender, Work: node.WorkOf(size), TimeLeft: time.Until(deadline)}
-	if b.DataPath.Admission.Judge(r) == admission.Refuse {
+	r := admission.Request{Sender: batch.Sender, Work: produce.WorkOf(size), TimeLeft: time.Until(deadline)}
+	if b.Appender.Admission.Judge(r) == admission.Refuse {
 		return b.RefuseSend(r.Work)
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 )
 
 // This file is for clients that choose the broker group and the queue themselves.
@@ -77,15 +77,15 @@ const lastTryTimeout = 250 * time.Millisecond
 // Put stores a batch in its queue at the broker group. It waits for a master, unless there has been none for longer
 // than an election takes, or the sender can go to another broker group.
 func (b *Broker) Put(ctx context.Context, batch *Batch, elsewhere bool) ([]*client.Result, error) {
-	retries := node.RetryEvenIfUnknown
+	retries := produce.RetryEvenIfUnknown
 	if batch.Timed {
-		retries = node.RetryWhileNotStored
+		retries = produce.RetryWhileNotStored
 	}
 	if b.Down() && (elsewhere || b.InLongOutage()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lastTryTimeout)
 		defer cancel()
-		retries = node.NoRetry
+		retries = produce.NoRetry
 	}
 	results, err := b.put(ctx, retries, batch)
 	switch {

@@ -95,8 +95,8 @@ func (s *coldSlots) needed(offset, end int64) bool {
 	return now.Sub(grown.at) <= coldLife
 }
 
-// AwaitColdSlot returns when the caller may copy records from an offset on. It must have fetched them, and calls End when
-// it has its copies. The only error is that ctx has ended.
+// AwaitColdSlot returns when the caller may copy records from an offset on. It must have fetched them, and calls End
+// when it has its copies. The only error is that ctx has ended.
 func (l *Log) AwaitColdSlot(ctx context.Context, offset int64) (*ColdSlot, error) {
 	var s *ColdSlot
 	if !l.coldSlots.needed(offset, l.End()) {

@@ -7,11 +7,11 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// inProcessReads is the part of InProcess that implements node.InProcessReader.
+// inProcessReads is the part of InProcess that implements consume.InProcessReader.
 type inProcessReads struct {
 	reader *MessageServer
 	// Its calls count as calls of these methods.
@@ -28,14 +28,14 @@ func newInProcessReads(service *MessageServer, server *grpcx.Server) inProcessRe
 	}
 }
 
-// Get implements node.InProcessReader.
+// Get implements consume.InProcessReader.
 func (s *inProcessReads) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (*storagev1.GetResponse, error) {
 		return s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, store.Layout{})
 	})
 }
 
-// GetMany implements node.InProcessReader.
+// GetMany implements consume.InProcessReader.
 func (s *inProcessReads) GetMany(
 	ctx context.Context, req *storagev1.GetManyRequest,
 ) (*storagev1.GetManyResponse, error) {
@@ -44,10 +44,10 @@ func (s *inProcessReads) GetMany(
 	})
 }
 
-// Read implements node.InProcessReader.
-func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding,
-) (node.ReadResult, error) {
-	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.ReadResult, err error) {
+// Read implements consume.InProcessReader.
+func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room consume.Padding,
+) (consume.ReadResult, error) {
+	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got consume.ReadResult, err error) {
 		list := takeList()
 		defer releaseList(list)
 		into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
@@ -58,12 +58,14 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 	})
 }
 
-// ReadAtOnce implements node.InProcessReader. It is measured from when its records are known to be in memory, so that a
-// read that is repeated by Read counts as one call.
-func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Padding) node.ReadResult {
+// ReadAtOnce implements consume.InProcessReader. It is measured from when its records are known to be in memory, so
+// that a read that is repeated by Read counts as one call.
+func (s *inProcessReads) ReadAtOnce(
+	ctx context.Context, req *storagev1.GetRequest, room consume.Padding,
+) consume.ReadResult {
 	list := takeList()
 	defer releaseList(list)
-	var got node.ReadResult
+	var got consume.ReadResult
 	var call grpcx.Measurement
 	into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
 		call = s.get.Measure(ctx)
@@ -78,8 +80,8 @@ func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetReque
 	return got
 }
 
-// FollowQueueBounds implements node.InProcessReader.
-func (s *inProcessReads) FollowQueueBounds(ctx context.Context, f node.QueueWatcher) error {
+// FollowQueueBounds implements consume.InProcessReader.
+func (s *inProcessReads) FollowQueueBounds(ctx context.Context, f consume.QueueWatcher) error {
 	_, err := grpcx.Enter(ctx, s.follow, func(ctx context.Context) (struct{}, error) {
 		receive := func() (*storagev1.FollowQueuesRequest, error) { return f.NextMuting(ctx) }
 		return struct{}{}, s.reader.follow(ctx, nil, receive, func(changes []store.QueueInfo, more bool) error {
@@ -90,7 +92,7 @@ func (s *inProcessReads) FollowQueueBounds(ctx context.Context, f node.QueueWatc
 	return err
 }
 
-// WatchQueues implements node.InProcessReader.
+// WatchQueues implements consume.InProcessReader.
 func (s *inProcessReads) WatchQueues(
 	ctx context.Context, req *storagev1.WatchQueuesRequest, answer func(*storagev1.WatchQueuesResponse) error,
 ) error {

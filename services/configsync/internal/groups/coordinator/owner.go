@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
@@ -100,7 +100,7 @@ func (c *Coordinator) servingSession(ctx context.Context) (*session, error) {
 
 // isBackgroundCall reports whether no consumer waits for a call.
 func isBackgroundCall(ctx context.Context) bool {
-	return len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0
+	return len(metadata.ValueFromIncomingContext(ctx, consume.IdleHeader)) > 0
 }
 
 // currentSessionOwner returns who runs the session, or nil while the node neither leads nor acts as master.

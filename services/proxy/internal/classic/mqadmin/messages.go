@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
@@ -297,7 +297,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & wire.BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})
-	put := node.Put{Messages: []node.Message{half}, QueueID: int32(queueID) % max(data.WriteQueues, 1)}
+	put := produce.Put{Messages: []produce.Message{half}, QueueID: int32(queueID) % max(data.WriteQueues, 1)}
 	results, err := b.StoreBatch(ctx, &route.Batch{Put: put}, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
 		err = wire.PutError(results[0])

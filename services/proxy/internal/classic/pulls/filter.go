@@ -8,7 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/filter"
@@ -33,8 +33,8 @@ type filterScan struct {
 // of the messages that pass.
 func readFiltered(
 	ctx context.Context, req *storagev1.GetRequest, selector *filter.Selector,
-	read func(*storagev1.GetRequest) (node.ReadResult, error),
-) (node.ReadResult, error) {
+	read func(*storagev1.GetRequest) (consume.ReadResult, error),
+) (consume.ReadResult, error) {
 	s := filterScan{selector: selector, maxMessages: int(req.GetMaxMessages()), bytesLeft: int(req.GetMaxBytes())}
 	for {
 		got, err := read(req)
@@ -47,7 +47,7 @@ func readFiltered(
 			transport.ReleaseBuffer(got.Buffer)
 		}
 		if err != nil {
-			return node.ReadResult{}, err
+			return consume.ReadResult{}, err
 		}
 		next := s.matched.GetNextQueueOffset()
 		hasMore := found && next > req.GetQueueOffset() && next < s.matched.GetMaxQueueOffset()
@@ -57,7 +57,8 @@ func readFiltered(
 		req = proto.CloneOf(req)
 		req.QueueOffset, req.MaxMessages = next, s.nextReadSize()
 	}
-	return node.ReadResult{GetResponse: s.matched}, nil //nolint:nilerr // after a failure, what was read before is the answer
+	//nolint:nilerr // After a failure, what was read before is the answer.
+	return consume.ReadResult{GetResponse: s.matched}, nil
 }
 
 // nextReadSize returns how many messages would fill the answer if they passed as often as the earlier ones.

@@ -6,7 +6,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
@@ -39,9 +39,9 @@ func TestAFilteredPullAdvancesAsFarAsRocketMQs(t *testing.T) {
 			records = append(records, record.Append(nil, d, false))
 			record.Stamp(records[at], at, 0, 0)
 		}
-		read := func(req *storagev1.GetRequest) (node.ReadResult, error) {
+		read := func(req *storagev1.GetRequest) (consume.ReadResult, error) {
 			end := min(stored, req.GetQueueOffset()+int64(min(req.GetMaxMessages(), perRead)))
-			return node.ReadResult{GetResponse: &storagev1.GetResponse{
+			return consume.ReadResult{GetResponse: &storagev1.GetResponse{
 				Status: storagev1.GetStatus_GET_STATUS_FOUND, Records: records[req.GetQueueOffset():end],
 				NextQueueOffset: end, MaxQueueOffset: stored,
 			}}, nil

@@ -358,7 +358,7 @@ func (s *Service) readOnce(p *pull, cursor *cursor, idle bool) (wire.Code, []byt
 		return wire.SystemError, nil, errPullNotReady
 	case idle:
 		cursor.markCaughtUp()
-		p.broker.DataPath.ExpectRead(p.topic, p.id, sub.StorageTagFilter, p.nextOffset)
+		p.broker.Consumer.ExpectRead(p.topic, p.id, sub.StorageTagFilter, p.nextOffset)
 		return wire.PullNotFound, nil, nil
 	}
 	c, body, count, err := p.readAndEncode(sub, by)

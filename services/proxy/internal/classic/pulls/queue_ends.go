@@ -6,7 +6,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
@@ -116,7 +116,7 @@ func (e *queueEnds) restartStream() {
 	}
 }
 
-// queueWatcher receives the changes of queues from one stream of the storage. It implements node.QueueWatcher.
+// queueWatcher receives the changes of queues from one stream of the storage. It implements consume.QueueWatcher.
 type queueWatcher struct {
 	ends             *queueEnds
 	resumePulls      func([]*pull)
@@ -134,7 +134,7 @@ func (e *queueEnds) newWatcher(resume func([]*pull)) *queueWatcher {
 	return e.watcher
 }
 
-// Changed implements node.QueueWatcher.
+// Changed implements consume.QueueWatcher.
 func (f *queueWatcher) Changed(queues []*storagev1.Queue, more bool) {
 	if woken := f.applyBounds(queues, more); len(woken) > 0 {
 		f.resumePulls(woken)
@@ -174,7 +174,7 @@ func (f *queueWatcher) setMuted(q queue, muted bool) {
 	f.muteSenderWakeup.Send()
 }
 
-// NextMuting implements node.QueueWatcher.
+// NextMuting implements consume.QueueWatcher.
 func (f *queueWatcher) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
 	for {
 		if req := f.takeOneMuteRequest(); req != nil {
@@ -198,7 +198,7 @@ func (f *queueWatcher) takeOneMuteRequest() *storagev1.FollowQueuesRequest {
 	return nil
 }
 
-// End implements node.QueueWatcher. It forgets the bounds, as the next master may lack a queue.
+// End implements consume.QueueWatcher. It forgets the bounds, as the next master may lack a queue.
 func (f *queueWatcher) End() {
 	e := f.ends
 	e.mu.Lock()
@@ -217,8 +217,8 @@ func (b *broker) watchQueueEnds(ctx context.Context) {
 		b.queueEnds.mu.Lock()
 		b.queueEnds.cancelStream = cancel
 		b.queueEnds.mu.Unlock()
-		err := b.DataPath.FollowQueueBounds(ctx, b.LastCoordinator(),
-			func() node.QueueWatcher { return b.queueEnds.newWatcher(b.service.resumeWoken) })
+		err := b.Consumer.FollowQueueBounds(ctx, b.LastCoordinator(),
+			func() consume.QueueWatcher { return b.queueEnds.newWatcher(b.service.resumeWoken) })
 		if ctx.Err() != nil {
 			return nil // restart has ended it
 		}

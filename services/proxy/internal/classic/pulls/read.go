@@ -8,7 +8,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
@@ -26,7 +26,7 @@ type readState struct {
 // readResult is what the storage has returned for a sharedReadKey.
 type readResult struct {
 	key     sharedReadKey
-	records node.ReadResult
+	records consume.ReadResult
 	err     error
 }
 
@@ -68,23 +68,23 @@ func (p *pull) readAndEncode(
 
 // fetchRecords returns the next records that pass a subscription, if the caller may see them.
 func (p *pull) fetchRecords(
-	sub *wire.Subscription, by *coordinator.Serving, room node.Padding,
-) (node.ReadResult, error) {
+	sub *wire.Subscription, by *coordinator.Serving, room consume.Padding,
+) (consume.ReadResult, error) {
 	if p.mustNotBlock && sub.IsSQL { // it may have to look at many messages
-		return node.ReadResult{}, errMustWait
+		return consume.ReadResult{}, errMustWait
 	}
 	selector, err := sub.Selector()
 	if err != nil {
-		return node.ReadResult{}, err
+		return consume.ReadResult{}, err
 	}
 	if err := p.reserveMemory(by); err != nil {
-		return node.ReadResult{}, err
+		return consume.ReadResult{}, err
 	}
-	from := p.broker.DataPath.ConsumeClient
+	from := p.broker.Consumer
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
-		read := func(req *storagev1.GetRequest) (node.ReadResult, error) {
-			return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (node.ReadResult, error) {
+		read := func(req *storagev1.GetRequest) (consume.ReadResult, error) {
+			return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (consume.ReadResult, error) {
 				return from.ReadUnbuffered(ctx, by, req, room)
 			}))
 		}
@@ -92,23 +92,23 @@ func (p *pull) fetchRecords(
 	case p.prefetched != nil && p.prefetched.key == key:
 		return p.authorizeRecords(p.prefetched.records, p.prefetched.err)
 	case !p.mustNotBlock:
-		return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (node.ReadResult, error) {
+		return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (consume.ReadResult, error) {
 			return from.Read(ctx, by, p.storageRequest(key), room)
 		}))
 	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.joinSharedRead(p, key, by):
-		return node.ReadResult{}, errSharesRead
+		return consume.ReadResult{}, errSharesRead
 	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
-		return node.ReadResult{}, errMustWait
+		return consume.ReadResult{}, errMustWait
 	default:
 		if got, ok := from.ReadAtOnce(p.conn.service.pullContext(), by, p.storageRequest(key), room); ok {
 			return p.authorizeRecords(got, nil)
 		}
-		return node.ReadResult{}, errMustWait
+		return consume.ReadResult{}, errMustWait
 	}
 }
 
 // authorizeRecords passes the result of a read on, unless the caller must not see one of its messages.
-func (p *pull) authorizeRecords(got node.ReadResult, err error) (node.ReadResult, error) {
+func (p *pull) authorizeRecords(got consume.ReadResult, err error) (consume.ReadResult, error) {
 	if err == nil {
 		err = p.authorizePulledMessages(got.GetResponse)
 	}

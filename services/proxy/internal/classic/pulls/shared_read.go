@@ -5,7 +5,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 )
 
 // One message wakes the pulls of all groups that wait at its queue, and most of them ask for the same records. So one
@@ -71,7 +71,7 @@ func (r *wakeRound) joinSharedRead(p *pull, key sharedReadKey, by *coordinator.S
 func (r *wakeRound) startReads(answers *answerFlusher) {
 	for _, j := range r.reads {
 		b, by := j.pulls[0].broker, j.servingCoordinator
-		if got, ok := b.DataPath.ReadAtOnce(b.service.pullContext(), by, j.req, node.Padding{}); ok {
+		if got, ok := b.Consumer.ReadAtOnce(b.service.pullContext(), by, j.req, consume.Padding{}); ok {
 			j.records = got
 			j.resumePulls(answers)
 			continue
@@ -79,8 +79,8 @@ func (r *wakeRound) startReads(answers *answerFlusher) {
 		b.service.env.Transport.RunOnWorker(func() {
 			var answers answerFlusher
 			defer answers.flush()
-			j.records, j.err = j.pulls[0].readPatiently(by, func(ctx context.Context) (node.ReadResult, error) {
-				return b.DataPath.ReadUnbuffered(ctx, by, j.req, node.Padding{})
+			j.records, j.err = j.pulls[0].readPatiently(by, func(ctx context.Context) (consume.ReadResult, error) {
+				return b.Consumer.ReadUnbuffered(ctx, by, j.req, consume.Padding{})
 			})
 			j.resumePulls(&answers)
 		})

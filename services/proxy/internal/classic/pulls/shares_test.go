@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/classictest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
@@ -98,10 +98,10 @@ func TestAWaitForAWorkerDoesNotProlongAPull(t *testing.T) {
 	came := time.Now().Add(-hold - 2*time.Second)
 	p := &pull{request: &requests.Request{StartedAt: came}, longPollTime: hold, stepStartedAt: time.Now()}
 	p.cursor = new(cursor)
-	p.readPatiently(nil, func(ctx context.Context) (node.ReadResult, error) {
+	p.readPatiently(nil, func(ctx context.Context) (consume.ReadResult, error) {
 		if end, _ := ctx.Deadline(); end.Sub(came) > hold+readGrace {
 			t.Errorf("the read may end %v after the pull has come", end.Sub(came))
 		}
-		return node.ReadResult{}, nil
+		return consume.ReadResult{}, nil
 	})
 }

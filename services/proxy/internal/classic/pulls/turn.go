@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
@@ -94,8 +94,8 @@ func whileUseful(deadline time.Time, useful func() bool) (context.Context, func(
 
 // readPatiently gives a read that may wait its context, and remembers its size for the queue's next turn.
 func (p *pull) readPatiently(
-	by *coordinator.Serving, read func(context.Context) (node.ReadResult, error),
-) (node.ReadResult, error) {
+	by *coordinator.Serving, read func(context.Context) (consume.ReadResult, error),
+) (consume.ReadResult, error) {
 	deadline, offset := p.holdEnd().Add(readGrace), p.nextOffset
 	ctx, end := whileUseful(deadline, func() bool {
 		return p.interruptionError() == nil && p.cursor.stillWantsRead(by, offset)

@@ -83,7 +83,8 @@ func optionalTextValue(text string) frame.Value {
 	return frame.Text(text)
 }
 
-// ErrorCode is requests.CodeOf for a send. All clients retry after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
+// ErrorCode is requests.CodeOf for a send. All clients retry after SERVICE_NOT_AVAILABLE, and none after
+// MESSAGE_ILLEGAL.
 func ErrorCode(_ *requests.Request, err error) wire.Code {
 	c := requests.CodeOf(err)
 	switch {

@@ -13,5 +13,5 @@
 // A Conn has no lock of its own: its staged sends belong to the reader, and Conn.sendOrder locks itself. The only other
 // lock is sendDeadlines.mu, under which none is taken. The package holds no lock when it calls another one.
 //
-// What this package does not do: it does not carry a message to the master, which package node does.
+// What this package does not do: it does not carry a message to the master, which package produce does.
 package sends

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -17,7 +17,7 @@ func preparedOneWaySend(t *testing.T, topic string, count int) *pendingSend {
 		sendRequest: sendBornAt(connAtPortOf(s, nil), time.Now(), frame.FlagOneWay), ctx: t.Context(), broker: s.brokers[0],
 	}
 	for range count {
-		x.messages = append(x.messages, node.Message{Topic: topic})
+		x.messages = append(x.messages, produce.Message{Topic: topic})
 	}
 	if err := x.prepareBatch(); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/datapath/admission"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
@@ -58,8 +58,8 @@ func (c *Conn) admitSend(r *sendRequest, size int) error {
 	switch {
 	case admitted || r.MayBeOneWay():
 		return nil
-	case b != nil && (size > transport.ChunkSize || b.DataPath.Admission.IsCongested()):
-		return b.RefuseSend(node.WorkOf(size))
+	case b != nil && (size > transport.ChunkSize || b.Appender.Admission.IsCongested()):
+		return b.RefuseSend(produce.WorkOf(size))
 	}
 	s.env.Core.Limits.Reach(core.LimitProcessor)
 	return grpcx.ErrOverloaded
@@ -74,8 +74,8 @@ func (c *Conn) judge(b *brokers.Broker, r *sendRequest, size int, lacksMemory bo
 	} else {
 		left -= c.reader.Delay()
 	}
-	return b.DataPath.Admission.Judge(admission.Request{
-		Sender: c, Work: node.WorkOf(size), TimeLeft: left, LacksMemory: lacksMemory,
+	return b.Appender.Admission.Judge(admission.Request{
+		Sender: c, Work: produce.WorkOf(size), TimeLeft: left, LacksMemory: lacksMemory,
 	})
 }
 
@@ -99,7 +99,7 @@ func (c *Conn) awaitAdmission(b *brokers.Broker, r *sendRequest, size int, giveU
 		}
 		c.reader.Flush()
 		// Sends that wait for a master, or for a disk that hangs, must not keep the connection's other requests unread.
-		if b.Down() || !b.DataPath.Admission.AwaitRoom(giveUpAt, s.maxSendDelay()*2/3, s.env.Transport.Stopping()) {
+		if b.Down() || !b.Appender.Admission.AwaitRoom(giveUpAt, s.maxSendDelay()*2/3, s.env.Transport.Stopping()) {
 			return true
 		}
 		c.reader.AddDelay(time.Since(began))
@@ -117,9 +117,9 @@ func (c *Conn) awaitBodyBudget(b *brokers.Broker, r *sendRequest, size int, give
 		began := time.Now()
 		ctx, cancel := context.WithDeadline(context.Background(), giveUpAt)
 		defer cancel()
-		b.DataPath.Admission.HeldBack()
+		b.Appender.Admission.HeldBack()
 		err := budget.Acquire(ctx, n)
-		b.DataPath.Admission.HeldBack()
+		b.Appender.Admission.HeldBack()
 		if c.reader.AddDelay(time.Since(began)); err != nil {
 			return false
 		}
@@ -152,7 +152,7 @@ func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
 	return mustWrite
 }
 
-func isBusy(b *brokers.Broker) bool { return b.DataPath.Admission.IsBusy() }
+func isBusy(b *brokers.Broker) bool { return b.Appender.Admission.IsBusy() }
 
 // busyBroker returns the broker group of a send if many sends to that group are under way, else nil.
 func (s *Service) busyBroker(r *sendRequest) *brokers.Broker {

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/datapath/admission"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/classictest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
@@ -26,8 +26,8 @@ func overloadServer() *Service {
 	const clientTimeout = 3 * time.Second
 	var routed []*route.Broker
 	for _, name := range []string{"a", "b"} {
-		path := node.Node{Appender: &node.Appender{Admission: admission.NewQueue(testFloor, time.Second)}}
-		routed = append(routed, &route.Broker{Name: name, DataPath: path})
+		appender := &produce.Appender{Admission: admission.NewQueue(testFloor, time.Second)}
+		routed = append(routed, &route.Broker{Name: name, Appender: appender})
 	}
 	o := transport.Options{MaxMemory: 192 << 20, MaxReadDelay: MaxDelay(clientTimeout)}
 	env := classictest.NewEnvWith(o, brokers.Options{}, routed...)
@@ -163,7 +163,7 @@ func TestABurstWaitsInItsSocketWhileTheSendsHoldTheMemory(t *testing.T) {
 				holder, bytes = connAtPortOf(s, b), -bytes
 			}
 			holder.ChargeMemory(bytes)
-			queue := b.DataPath.Admission
+			queue := b.Appender.Admission
 			first, _ := queue.Enter(sender, 2*testFloor), queue.Enter(sender, 2*testFloor)
 			if c.progress {
 				defer time.AfterFunc(ends, func() {

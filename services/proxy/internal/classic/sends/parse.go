@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
@@ -95,7 +95,7 @@ func countBatch(body []byte) (count int, _ error) {
 }
 
 // parseBatch reads the messages of a batch, if reserve has the memory for them.
-func parseBatch(body []byte, reserve func(bytes int) error) ([]node.Message, error) {
+func parseBatch(body []byte, reserve func(bytes int) error) ([]produce.Message, error) {
 	count, err := countBatch(body)
 	if err == nil {
 		err = reserve(count * batchMessageCost)
@@ -103,14 +103,14 @@ func parseBatch(body []byte, reserve func(bytes int) error) ([]node.Message, err
 	if err != nil {
 		return nil, err
 	}
-	messages := make([]node.Message, count)
+	messages := make([]produce.Message, count)
 	for i := range messages {
 		bodyEnd, size, _ := batchItemEnds(body)
 		props, err := parseProperties(string(body[bodyEnd+propsLengthSize : size]))
 		if err != nil {
 			return nil, err
 		}
-		messages[i] = node.Message{
+		messages[i] = produce.Message{
 			Flag: int32(binary.BigEndian.Uint32(body[12:])), Body: body[batchItemHead:bodyEnd], Properties: props,
 		}
 		body = body[size:]

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
@@ -20,7 +20,7 @@ import (
 const propShardingKey = "__SHARDINGKEY"
 
 // dropClientSetLiteQueues takes the queues of lite topics out of the light queues that the producer has named itself.
-func dropClientSetLiteQueues(messages []node.Message) {
+func dropClientSetLiteQueues(messages []produce.Message) {
 	for i := range messages {
 		m := &messages[i]
 		if bytes.Contains(m.Properties, []byte(rocketmq.LiteQueuePrefix)) {
@@ -31,7 +31,7 @@ func dropClientSetLiteQueues(messages []node.Message) {
 }
 
 // replaceProperty is SetProperty that removes the property if the value is empty, and keeps the order of the others.
-func replaceProperty(m *node.Message, name, value string) {
+func replaceProperty(m *produce.Message, name, value string) {
 	props := make([]byte, 0, len(m.Properties)+len(name)+len(value)+2)
 	record.EachProperty(m.Properties, func(n, v []byte) bool {
 		if string(n) != name {
@@ -45,7 +45,7 @@ func replaceProperty(m *node.Message, name, value string) {
 	m.Properties = props
 }
 
-func liteTopicOf(m *node.Message) string {
+func liteTopicOf(m *produce.Message) string {
 	if !bytes.Contains(m.Properties, []byte(rocketmq.PropertyLiteTopic)) {
 		return ""
 	}
@@ -53,7 +53,7 @@ func liteTopicOf(m *node.Message) string {
 }
 
 // needsTopicTypeLookup reports whether setLiteQueueProperty would look the topic up again.
-func needsTopicTypeLookup(t route.Topic, messages []node.Message) bool {
+func needsTopicTypeLookup(t route.Topic, messages []produce.Message) bool {
 	for i := 0; i < len(messages) && t.Type != rocketmq.TypeLite; i++ {
 		if liteTopicOf(&messages[i]) != "" {
 			return true
@@ -64,7 +64,7 @@ func needsTopicTypeLookup(t route.Topic, messages []node.Message) bool {
 
 // setLiteQueueProperty names the light queue in each message that has a lite topic. In a topic of another type than
 // LITE, the lite topic is a property like any other.
-func (s *Service) setLiteQueueProperty(ctx context.Context, t route.Topic, messages []node.Message) error {
+func (s *Service) setLiteQueueProperty(ctx context.Context, t route.Topic, messages []produce.Message) error {
 	for i := range messages {
 		m := &messages[i]
 		name := liteTopicOf(m)
@@ -105,7 +105,7 @@ const storagePropertiesRoom = 256
 
 // markForwardedForDedup names the producer group in each consumed message that is forwarded to a topic with
 // deduplication. Two applications can forward equal messages, and only the group tells their sends from a duplicate.
-func (r *sendRequest) markForwardedForDedup(t route.Topic, b *brokers.Broker, messages []node.Message) {
+func (r *sendRequest) markForwardedForDedup(t route.Topic, b *brokers.Broker, messages []produce.Message) {
 	if data, _ := t.QueuesAt(b.Broker); data.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
 		return
 	}

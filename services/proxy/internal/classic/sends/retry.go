@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
@@ -161,7 +161,7 @@ func (c *Conn) putRetry(
 	// The copy keeps its message's trace context.
 	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout)
 	defer cancel()
-	batch.Messages = []node.Message{sendgroup.MessageFromProto(m)}
+	batch.Messages = []produce.Message{sendgroup.MessageFromProto(m)}
 	results, err := b.StoreBatch(put, batch, b.LastCoordinator().StandIn != nil)
 	if err != nil {
 		return nil, err

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 )
 
@@ -18,7 +18,7 @@ var Right = requests.Right{
 }
 
 // authorizeLightQueues checks Pub on each light queue that the messages enter. The storage sees only the proxy.
-func (r *sendRequest) authorizeLightQueues(messages []node.Message) error {
+func (r *sendRequest) authorizeLightQueues(messages []produce.Message) error {
 	if r.Caller.Unrestricted() {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
@@ -72,7 +72,7 @@ func (r *sendRequest) isBatch() bool {
 }
 
 // parseMessages reads the messages of a send. A single one is appended to the empty list.
-func (r *sendRequest) parseMessages(messages []node.Message) []node.Message {
+func (r *sendRequest) parseMessages(messages []produce.Message) []produce.Message {
 	n, err := r.sendFieldNames(), error(nil)
 	if t := r.conn.Env.Transport; len(r.Body) > t.Options().MaxBody {
 		r.RecordErr(t.BodySizeError(len(r.Body)))
@@ -81,7 +81,7 @@ func (r *sendRequest) parseMessages(messages []node.Message) []node.Message {
 	if r.isBatch() {
 		messages, err = parseBatch(r.Body, r.ReserveMemory)
 	} else {
-		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32Field(n.flag)})
+		messages = append(messages, produce.Message{Body: r.Body, Flag: r.Int32Field(n.flag)})
 		messages[0].Properties, err = parseProperties(r.sentProperties())
 		if len(r.Body) == 0 && !wire.IsRetryTopic(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
 			err = errdefs.Invalid("body", "is empty")
@@ -130,21 +130,21 @@ type pendingSend struct {
 	span trace.Span      // is nil unless its trace is recorded.
 
 	broker                            *brokers.Broker
-	messages                          []node.Message
+	messages                          []produce.Message
 	queueID                           int32
 	autoCreateQueueCount, maxAttempts int64
 
 	topicRoute      route.Topic
 	chosenBrokerErr error // says that only another broker group can take the send.
 	batch           route.Batch
-	firstPutTry     node.Try
+	firstPutTry     produce.Try
 	putResults      []*client.Result
 	liteRouting
 
 	// This is the memory for the header and the message of a usual send.
 	header           frame.Command
 	headerFieldsBuf  [16]frame.Field
-	singleMessageBuf [1]node.Message
+	singleMessageBuf [1]produce.Message
 }
 
 var sendPool = sync.Pool{New: func() any { return new(pendingSend) }}
@@ -320,7 +320,7 @@ type sendOptions struct {
 	replyToClientID              string
 }
 
-func sendOptionsOf(m *node.Message) (w sendOptions) {
+func sendOptionsOf(m *produce.Message) (w sendOptions) {
 	record.EachProperty(m.Properties, func(name, value []byte) bool {
 		switch string(name) {
 		case record.PropertyTimerDeliverMs, record.PropertyTimerDelayMs, record.PropertyTimerDelaySec:

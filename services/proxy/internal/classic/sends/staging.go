@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
@@ -27,7 +27,7 @@ const maxInlineBody = transport.MaxPooledBody
 // stagedSends holds the sends that a reader has checked and not started yet. Only that reader uses it.
 type stagedSends struct {
 	broker        *brokers.Broker
-	firstPutTries []*node.Try
+	firstPutTries []*produce.Try
 	lastTopic     route.Topic // is the topic of the last send, so that a group looks it up once.
 }
 
@@ -102,7 +102,7 @@ func (c *Conn) beginSend(x *pendingSend) {
 		if x.finish(err) {
 			c.WriteInBackground(true)
 		}
-	case x.broker.DataPath.PrepareFirstTry(x.ctx, &x.batch.Put, &x.firstPutTry):
+	case x.broker.Appender.PrepareFirstTry(x.ctx, &x.batch.Put, &x.firstPutTry):
 		x.firstPutTry.CallerData = x
 		c.stagedSends.firstPutTries = append(c.stagedSends.firstPutTries, &x.firstPutTry)
 	default:
@@ -151,18 +151,18 @@ func (c *Conn) HasStagedSends() bool { return len(c.stagedSends.firstPutTries) >
 func (c *Conn) StartStagedSends() {
 	g := &c.stagedSends
 	if len(g.firstPutTries) > 0 {
-		g.broker.DataPath.StartFirstTries(c.ID, c, g.firstPutTries)
+		g.broker.Appender.StartFirstTries(c.ID, c, g.firstPutTries)
 		g.firstPutTries = slices.Delete(g.firstPutTries, 0, len(g.firstPutTries))
 	}
 	g.lastTopic = route.Topic{}
 }
 
-// Tried implements node.TryListener. It answers the confirmed sends, and gives each of the others to a worker.
-func (c *Conn) Tried(tries []*node.Try) {
+// Tried implements produce.TryListener. It answers the confirmed sends, and gives each of the others to a worker.
+func (c *Conn) Tried(tries []*produce.Try) {
 	mustWrite := false
 	for _, try := range tries {
 		x := try.CallerData.(*pendingSend) //nolint:errcheck // beginSend has set it.
-		results, confirmed := x.broker.DataPath.EndFirstTry(&x.batch.Put, try)
+		results, confirmed := x.broker.Appender.EndFirstTry(&x.batch.Put, try)
 		if !confirmed {
 			c.Env.Transport.RunOnWorker(func() { x.runSteps(x.store) })
 			continue

@@ -13,7 +13,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
-	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 )
 
@@ -47,14 +47,14 @@ func randomRecord(r *rand.Rand, gzipped []byte) []byte {
 }
 
 // inOneBuffer lays records out as the storage of the same process does.
-func inOneBuffer(records [][]byte, views []record.View, room node.Padding) node.ReadResult {
+func inOneBuffer(records [][]byte, views []record.View, room consume.Padding) consume.ReadResult {
 	buffer, starts := bytes.Repeat([]byte{0xff}, room.Front), []int{}
 	for i, rec := range records {
 		starts = append(starts, len(buffer))
 		gap := max(0, record.PatchedSize(&views[i], room.PerRecord)-len(rec))
 		buffer = append(append(buffer, rec...), bytes.Repeat([]byte{0xff}, gap)...)
 	}
-	got := node.ReadResult{GetResponse: &storagev1.GetResponse{}, Buffer: &buffer}
+	got := consume.ReadResult{GetResponse: &storagev1.GetResponse{}, Buffer: &buffer}
 	for i, at := range starts {
 		got.Records = append(got.Records, buffer[at:at+len(records[i])])
 	}
@@ -84,8 +84,8 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 			}
 			want.appendRecord(&views[i])
 		}
-		overGRPC := node.ReadResult{GetResponse: &storagev1.GetResponse{Records: records}}
-		for _, got := range []node.ReadResult{overGRPC, inOneBuffer(records, views, settings.BufferPadding())} {
+		overGRPC := consume.ReadResult{GetResponse: &storagev1.GetResponse{Records: records}}
+		for _, got := range []consume.ReadResult{overGRPC, inOneBuffer(records, views, settings.BufferPadding())} {
 			e := settings
 			body, buffer, count, err := e.EncodePullBody(got)
 			if err != nil || count != len(records) || !bytes.Equal(body, want.out) {

@@ -1,4 +1,4 @@
-package node
+package produce
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func TestPutsAndBatchesReachTheStorageInOrder(t *testing.T) {
 	const count = 40
 	a, master := startAppender(t)
 	storage := &sessionStorage{hasRoom: true}
-	defer RegisterStorage(nil, master.Addr(), storage)()
+	storage.register(t, a, master.Addr())
 	for i, result := range appendInLine(t, a, count) {
 		if result.GetQueueOffset() != int64(i) || storage.sends[i].IsBatch != (i%2 == 1) {
 			t.Errorf("put %d arrives as %+v, and gets %v", i, storage.sends[i], result)
@@ -85,10 +85,14 @@ func TestAPutFailsUnstoredAtANodeThatTakesNoSends(t *testing.T) {
 
 // sessionStorage is a storage of the process that has one session. Without hasRoom, its disk is full.
 type sessionStorage struct {
-	InProcessStorage
 	hasRoom bool
 	answer  func([]sendgroup.Outcome)
 	sends   []sendgroup.Send
+}
+
+func (s *sessionStorage) register(t *testing.T, a *Appender, addr string) {
+	a.network.Nodes().Add(addr, s)
+	t.Cleanup(func() { a.network.Nodes().Remove(addr, s) })
 }
 
 func (s *sessionStorage) OpenSession(_ context.Context, answer func([]sendgroup.Outcome)) sendgroup.AppendSession {
@@ -114,7 +118,7 @@ func TestALineOfRefusedPutsTakesFewTriesForEach(t *testing.T) {
 	const count = 60
 	a, master := startAppender(t)
 	storage := new(sessionStorage)
-	defer RegisterStorage(nil, master.Addr(), storage)()
+	storage.register(t, a, master.Addr())
 	for i, result := range appendInLine(t, a, count) {
 		if result.GetStatus() != client.StatusDiskFull {
 			t.Errorf("put %d: %v", i, result)
@@ -128,7 +132,7 @@ func TestALineOfRefusedPutsTakesFewTriesForEach(t *testing.T) {
 func TestATracedSendTakesTheSameWay(t *testing.T) {
 	a, master := startAppender(t)
 	storage := new(sessionStorage)
-	defer RegisterStorage(nil, master.Addr(), storage)()
+	storage.register(t, a, master.Addr())
 	traced, span := sdktrace.NewTracerProvider().Tracer("test").Start(t.Context(), "send")
 	defer span.End()
 	id := span.SpanContext().TraceID().String()

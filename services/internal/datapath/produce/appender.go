@@ -1,4 +1,4 @@
-package node
+package produce
 
 import (
 	"context"
@@ -113,7 +113,7 @@ func (a *Appender) linkToMaster(shard int) (*storageLink, error) {
 	}
 	key := linkKey{addr: addr, shard: shard}
 	if addr == a.masterAddr {
-		key.inProcessStorage = storageAt(a.network, addr)
+		key.inProcessStorage, _ = a.network.Nodes().At(addr).(sendgroup.SessionOpener)
 	}
 	if l := a.links[key]; l != nil && l.closeReason() == nil {
 		return l, nil

@@ -1,4 +1,4 @@
-package node
+package consume
 
 import (
 	"context"
@@ -20,7 +20,7 @@ type QueueWatcher interface {
 	End()
 }
 
-// FollowQueueBounds implements ConsumeClient.
+// FollowQueueBounds implements Client.
 func (c consumeClient) FollowQueueBounds(
 	ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher,
 ) error {

@@ -1,4 +1,4 @@
-package node
+package consume
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package node
+package consume
 
 import (
 	"context"
@@ -13,9 +13,13 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 )
 
-// ConsumeClient reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
+// IdleHeader marks a call to a coordinator that no consumer waits for. A slave does not become the acting master for
+// it. The Go client knows this name too, and checks the leader less often for such a call.
+const IdleHeader = "x-tandem-idle"
+
+// Client reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
 // then: as a Go call if that node runs in this process, else by lane or gRPC. All methods may be called concurrently.
-type ConsumeClient interface {
+type Client interface {
 	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
 	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
 	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
@@ -46,21 +50,22 @@ type ConsumeClient interface {
 // InProcessReader has the reads that a storage offers to the proxy of its process.
 type InProcessReader interface {
 	coordinator.InProcessStorage
-	// Read is one try of ConsumeClient.Read.
+	// Read is one try of Client.Read.
 	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
 	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) ReadResult
-	// FollowQueueBounds is one try of ConsumeClient.FollowQueueBounds.
+	// FollowQueueBounds is one try of Client.FollowQueueBounds.
 	FollowQueueBounds(ctx context.Context, f QueueWatcher) error
 }
 
-// StorageFinder returns the function that finds the storages of a process, for coordinator.Options.InProcessStorage.
-func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessStorage {
-	return func(addr string) coordinator.InProcessStorage { return storageAt(n, addr) }
+// storageAt returns the storage of a process that has the address, or nil.
+func storageAt(n *network.Network, addr string) InProcessReader {
+	s, _ := n.Nodes().At(addr).(InProcessReader)
+	return s
 }
 
-// NewConsumeClient wraps a coordinator's client, whose options should have CoordinatorFinder and StorageFinder.
-func NewConsumeClient(n *network.Network, c *coordinator.Client) ConsumeClient {
+// NewClient wraps a coordinator's client, whose options should have the finders of package inprocess.
+func NewClient(n *network.Network, c *coordinator.Client) Client {
 	return consumeClient{c, n, newReadAhead(debug.SetMemoryLimit(-1)), newPushedRecords()}
 }
 
@@ -118,7 +123,7 @@ func beginsBuffer(records [][]byte, buffer *[]byte, room Padding) bool {
 		&records[0][0] == &(*buffer)[room.Front]
 }
 
-// ReadAtOnce implements ConsumeClient.
+// ReadAtOnce implements Client.
 func (c consumeClient) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, bool) {
@@ -142,7 +147,7 @@ func (c consumeClient) ReadAtOnce(
 	return got, resp != nil
 }
 
-// ExpectRead implements ConsumeClient.
+// ExpectRead implements Client.
 func (c consumeClient) ExpectRead(topic string, queueID int32, tags string, offset int64) {
 	c.pushed.expect(queueName{topic, queueID}, tags, offset, time.Now())
 }
@@ -161,7 +166,7 @@ func (c consumeClient) readPushed(by *coordinator.Serving, req *storagev1.GetReq
 	return got, got.GetResponse != nil
 }
 
-// Read implements ConsumeClient.
+// Read implements Client.
 func (c consumeClient) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
@@ -176,7 +181,7 @@ func (c consumeClient) Read(
 	})
 }
 
-// ReadUnbuffered implements ConsumeClient.
+// ReadUnbuffered implements Client.
 func (c consumeClient) ReadUnbuffered(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (ReadResult, error) {
