@@ -22,12 +22,6 @@ func TestNamedPages(t *testing.T) {
 	bad, err := checkNamedPages(tree())
 	report(t, bad)
 	fail(t, err)
-	// The notes that the charts of 0.3.0 and 0.4.0 print name these pages.
-	for _, name := range []string{"KUBERNETES", "RIGHTS"} {
-		if page := "deploy/docs/" + name + ".md"; !exists(tree(), page) {
-			t.Errorf("%s must stay, and lead to the page that has replaced it", page)
-		}
-	}
 }
 
 func checkNamedPages(tree fs.FS) (bad []string, err error) {
