@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"log/slog"
 	"net"
-	"os"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/pemfile"
 )
 
 // Errors of a certificate that the other nodes would refuse; the metadata names the files.
@@ -90,26 +89,16 @@ func (s TLSSection) Validate(address string) error {
 	if err := s.files().Validate(true); err != nil {
 		return err
 	}
-	for _, file := range []struct{ key, name string }{
-		{"tls.certFile", s.CertFile}, {"tls.keyFile", s.KeyFile}, {"tls.caFile", s.CAFile},
-	} {
-		if file.name == "" {
-			continue
+	if _, err := NewDialer(ClientOptions{TLS: s.files()}); err != nil { // It reads all files.
+		if e := errdefs.As(err); e != nil {
+			return e.WithField(cmp.Or(e.Field, "tls.certFile"))
 		}
-		f, err := os.Open(file.name)
-		if err != nil {
-			return errdefs.Invalid(file.key, "cannot be read").Wrap(err)
-		}
-		_ = f.Close() // nothing was written
+		return err
 	}
-	_, err := NewDialer(ClientOptions{TLS: s.files()}) // it reads all of them
-	if err == nil && address != "" {
-		err = checkCertificate(s.CertFile, s.CAFile, address)
+	if address == "" {
+		return nil
 	}
-	if e := errdefs.As(err); e != nil {
-		return e.WithField("tls.certFile")
-	}
-	return err
+	return checkCertificate(s.CertFile, s.CAFile, address)
 }
 
 // checkCertificate checks the certificate in certFile against the CAs in caFile, where one is named, and against the host of the
@@ -119,12 +108,18 @@ func checkCertificate(certFile, caFile, address string) error {
 	if certFile == "" {
 		return nil
 	}
-	chain, err := readChain(certFile)
+	chain, err := pemfile.Chain(certFile)
 	if err != nil {
 		return err
 	}
 	if caFile != "" {
-		if err := verifyChain(chain, caFile); err != nil {
+		roots, err := pemfile.Pool(caFile)
+		if err != nil {
+			return err
+		}
+		// Those who call this node check the first usage, and the nodes that it calls check the second.
+		err = cmp.Or(verifyFor(chain, roots, x509.ExtKeyUsageServerAuth), verifyFor(chain, roots, x509.ExtKeyUsageClientAuth))
+		if err != nil {
 			return ErrCertNotOfCA.Wrap(err).With("cert_file", certFile).With("ca_file", caFile)
 		}
 	}
@@ -137,39 +132,6 @@ func checkCertificate(certFile, caFile, address string) error {
 			WithRemedy("have a certificate issued that names %s (subject alternative name), or set the node's address to a name that this one has", host)
 	}
 	return nil
-}
-
-// readChain returns the certificates of a file, the node's own first.
-func readChain(name string) (chain []*x509.Certificate, err error) {
-	data, err := os.ReadFile(name)
-	if err != nil {
-		return nil, errdefs.Invalid("tls.certFile", "cannot be read").Wrap(err)
-	}
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, errdefs.Invalid("tls.certFile", "%s holds a certificate that cannot be read", name).Wrap(err)
-		}
-		chain = append(chain, c)
-	}
-	if len(chain) == 0 {
-		return nil, errdefs.Invalid("tls.certFile", "%s holds no certificate in PEM", name)
-	}
-	return chain, nil
-}
-
-// verifyChain checks the chain as a caller of this node does, and as a node that this one calls does.
-func verifyChain(chain []*x509.Certificate, caFile string) error {
-	data, err := os.ReadFile(caFile)
-	if err != nil {
-		return err
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(data)
-	return cmp.Or(verifyFor(chain, roots, x509.ExtKeyUsageServerAuth), verifyFor(chain, roots, x509.ExtKeyUsageClientAuth))
 }
 
 func hostNames(c *x509.Certificate) string {

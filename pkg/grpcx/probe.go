@@ -10,6 +10,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/pemfile"
 )
 
 // ErrNotServing is the answer of a server that runs and does not serve.
@@ -28,7 +29,7 @@ func CheckLocal(ctx context.Context, listen string, t TLS) error {
 	creds := insecure.NewCredentials()
 	if t.Enabled() {
 		c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}
-		if pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile); err == nil {
+		if pair, err := pemfile.KeyPair(t.CertFile, t.KeyFile); err == nil {
 			c.Certificates = []tls.Certificate{pair}
 		}
 		creds = credentials.NewTLS(c)

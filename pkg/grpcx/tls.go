@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -19,10 +18,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/protosniff"
+	"github.com/tandemlog/tandem/pkg/pemfile"
 )
 
-// ErrTLSFiles says that certificate, key or CA file cannot be used together; the metadata names them.
-var ErrTLSFiles = errdefs.New(errdefs.InvalidArgument, "TLS_FILES", "the TLS files cannot be used")
+// ErrTLSFiles says that certificate, key or CA file cannot be used together; the error names them.
+var ErrTLSFiles = pemfile.ErrUnusable
 
 // TLS names the files of one end. The zero value is plain text. The files are read again when they change, at the next
 // handshake; open connections stay. Files that are unusable, or have an expired certificate, leave the last good ones
@@ -100,12 +100,10 @@ func openKeyring(files TLS, server bool, log *slog.Logger, m *instruments) (*key
 		return nil, err
 	}
 	k := &keyring{files: files, server: server, log: log, meters: m}
-	seen, fresh, err := k.stamps()
-	if err == nil {
-		k.config, err = k.load()
-	}
-	if err != nil {
-		return nil, k.unusable(err)
+	seen, fresh, _ := k.stamps() // load reports a missing file, with its setting.
+	var err error
+	if k.config, err = k.load(); err != nil {
+		return nil, err
 	}
 	k.creds, k.seen, k.fresh = credentials.NewTLS(k.config), seen, fresh
 	return k, nil
@@ -143,7 +141,7 @@ func (k *keyring) stamps() (out stamps, fresh bool, err error) {
 func (k *keyring) load() (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: k.files.ServerName}
 	if k.files.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(k.files.CertFile, k.files.KeyFile)
+		pair, err := pemfile.KeyPair(k.files.CertFile, k.files.KeyFile)
 		if err != nil {
 			return nil, err
 		}
@@ -156,13 +154,9 @@ func (k *keyring) load() (*tls.Config, error) {
 	if k.files.CAFile == "" {
 		return c, nil
 	}
-	pem, err := os.ReadFile(k.files.CAFile)
+	pool, err := pemfile.Pool(k.files.CAFile)
 	if err != nil {
 		return nil, err
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, errors.New("no certificate in the CA file")
 	}
 	if !k.server {
 		c.RootCAs = pool

@@ -151,7 +151,10 @@ func TestNothingShowsASecret(t *testing.T) {
 
 func TestKeyFilesAsPeopleSaveThem(t *testing.T) {
 	key := NewKey()
-	for _, file := range []string{"\ufeff" + key + "\r\n", "# new\r " + strings.ToUpper(key) + " \r\r"} {
+	wide := "\xff\xfe" + strings.Join(strings.Split(key, ""), "\x00") + "\x00"
+	for _, file := range []string{
+		"\ufeff" + key + "\r\n", "# new\r " + strings.ToUpper(key) + " \r\r", "# joined\n\ufeff" + key, wide,
+	} {
 		if got := keysOf(file).IDs(); !reflect.DeepEqual(got, keysOf(key).IDs()) {
 			t.Errorf("%q: %v", file, got)
 		}

@@ -17,14 +17,13 @@ func (d *Document) EncodeFile() []byte {
 	return fmt.Appendf(nil, `{"sha256":"%x","rights":%s}`+"\n", sha256.Sum256(data), data)
 }
 
-// DecodeFile reads what EncodeFile wrote, also with other white space or a byte order mark. Any other change is
-// ErrDamaged.
+// DecodeFile reads what EncodeFile wrote, also with other white space. Any other change is ErrDamaged.
 func DecodeFile(file []byte) (*Document, error) {
 	var outer struct {
 		SHA256 string          `json:"sha256"`
 		Rights json.RawMessage `json:"rights"`
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(file, []byte("\ufeff")), &outer); err != nil {
+	if err := json.Unmarshal(file, &outer); err != nil {
 		return nil, ErrDamaged.Wrap(err)
 	}
 	var data bytes.Buffer

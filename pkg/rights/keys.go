@@ -1,7 +1,6 @@
 package rights
 
 import (
-	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hkdf"
@@ -15,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 const keySize = 32
@@ -43,10 +43,10 @@ func NewSecret() string { return rand.Text() }
 // begin with "#". Its errors quote nothing from the file.
 func ParseKeys(file []byte) (*Keys, error) {
 	const remedy = "make a key with tandemctl rights keygen"
-	if bytes.HasPrefix(file, []byte("\xff\xfe")) || bytes.HasPrefix(file, []byte("\xfe\xff")) {
-		return nil, errdefs.Invalid("rights.keyFile", "the file is UTF-16").WithRemedy("save it as UTF-8")
+	text, err := textfile.Decode(file)
+	if err != nil {
+		return nil, errdefs.Invalid("rights.keyFile", "cannot be read").Wrap(err)
 	}
-	text := strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(string(file))
 	keys := new(Keys)
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 // Names and limits of Tandem's deduplication, which RocketMQ keeps without obeying them.
@@ -28,7 +29,7 @@ const (
 // ParseDedupWindow reads the value of AttributeDedupWindow. 0 means that there is no window.
 func ParseDedupWindow(text string) (time.Duration, error) {
 	const remedy = "write a duration from 1s to 1h, such as 2m, or 0 for no window"
-	d, err := time.ParseDuration(text)
+	d, err := units.ParseDuration(text)
 	switch {
 	case err != nil:
 		return 0, errdefs.Invalid("attributes", "%s=%.64q is no duration", AttributeDedupWindow, text).WithRemedy(remedy)
@@ -36,6 +37,20 @@ func ParseDedupWindow(text string) (time.Duration, error) {
 		return 0, errdefs.Invalid("attributes", "%s=%.64q is out of range", AttributeDedupWindow, text).WithRemedy(remedy)
 	}
 	return d, nil
+}
+
+// StoredDedupWindow returns a valid value of AttributeDedupWindow in the form that is stored, which is Go's. It returns
+// any other value unchanged.
+func StoredDedupWindow(text string) string {
+	if d, err := ParseDedupWindow(text); err == nil && !isGoDuration(text) {
+		return d.String()
+	}
+	return text
+}
+
+func isGoDuration(text string) bool {
+	_, err := time.ParseDuration(text)
+	return err == nil
 }
 
 // TakesDedupWindow reports whether a topic can have a window. Retries and dead letters keep their ids on purpose.
@@ -46,7 +61,7 @@ func TakesDedupWindow(topic string) bool {
 
 // DedupWindow returns the window in force for a topic whose attribute has that value: 0 unless both are valid.
 func DedupWindow(topic, text string) time.Duration {
-	if text == "" || !TakesDedupWindow(topic) {
+	if text == "" || !TakesDedupWindow(topic) || !isGoDuration(text) {
 		return 0
 	}
 	d, _ := ParseDedupWindow(text) // an earlier release has stored any value

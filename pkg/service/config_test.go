@@ -148,8 +148,8 @@ func TestConfigErrors(t *testing.T) {
 		{
 			"all at once", "x1: 1\nbatchSize: 3 apples\nha: {timeout: 5}", nil, nil,
 			"conf/storage.yaml:1: x1: unknown key; -print-config shows the keys|" +
-				`conf/storage.yaml:2: batchSize: "3 apples" is no size: write bytes or a unit, such as 512, 32KiB, 4MiB, 1GiB|` +
-				`conf/storage.yaml:3: ha.timeout: "5" is no duration: write a number with ms, s, m or h, such as 500ms, 5s, 1h30m`,
+				`conf/storage.yaml:2: batchSize: "3 apples" is no size: write bytes or a unit, such as 512, 32KiB, 4MiB, 1.5GiB|` +
+				`conf/storage.yaml:3: ha.timeout: "5" is no duration: write a number with ms, s, m, h or d, such as 500ms, 5s, 1d12h`,
 		},
 		{
 			"too large", "ha:\n  listenPort: 70000", nil, nil,
@@ -326,7 +326,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%d is written %s and read %d", s, s, back)
 		}
 	}
-	for _, text := range []string{"", "KiB", "1KB", "1.5GiB", "9999999TiB", "1e3"} {
+	for _, text := range []string{"", "KiB", "1,5GiB", "1.000", "9999999TiB", "1e3"} {
 		var s Size
 		if err := s.UnmarshalText([]byte(text)); !strings.Contains(fmt.Sprint(err), "is no size") &&
 			!strings.Contains(fmt.Sprint(err), "is too large") {

@@ -3,11 +3,12 @@ package service
 import (
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
-// Hours is a duration that may be written as RocketMQ does, as a number of hours, or in whole days.
+// Hours is a duration that may be written as RocketMQ does, as a number of hours.
 type Hours time.Duration
 
 // String leaves out minutes and seconds where there are none.
@@ -31,12 +32,7 @@ func (h *Hours) UnmarshalText(text []byte) error {
 	if _, err := strconv.Atoi(s); err == nil {
 		s += "h"
 	}
-	if text, ok := strings.CutSuffix(s, "d"); ok {
-		if days, err := strconv.ParseInt(text, 10, 32); err == nil {
-			s = fmt.Sprintf("%dh", 24*days)
-		}
-	}
-	d, err := time.ParseDuration(s)
+	d, err := units.ParseDuration(s)
 	if err != nil {
 		return fmt.Errorf("%q is no time: write hours, or a number and a unit, such as 72, 72h, 3d, 30m", text)
 	}

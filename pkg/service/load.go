@@ -3,20 +3,16 @@ package service
 import (
 	"errors"
 	"fmt"
-	"io"
+	"io/fs"
 	"log/slog"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/nearest"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // Errors of a configuration; field and the metadata key source say where.
@@ -89,42 +85,25 @@ func (s *settings) fail(e *errdefs.Error, key, source string) {
 }
 
 func (s *settings) loadFile(file string) {
-	f, err := os.Open(file)
+	text, err := textfile.Read(file, maxConfig)
 	if err != nil {
-		s.errs = append(s.errs, ErrConfigFile.With(sourceKey, file).Wrap(err).WithRemedy("name another with -config"))
+		e := ErrConfigFile.With(sourceKey, file).Wrap(err)
+		if _, unread := errors.AsType[*fs.PathError](err); unread {
+			e = e.WithRemedy("name another with -config")
+		}
+		s.errs = append(s.errs, e)
 		return
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxConfig+1))
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	switch {
-	case err != nil:
-		s.errs = append(s.errs, ErrConfigFile.With(sourceKey, file).Wrap(err).WithRemedy("name a YAML file with -config"))
-	case len(text) > maxConfig:
-		s.errs = append(s.errs, ErrConfigFile.With(sourceKey, file).WithMsg("the file is larger than %s", Size(maxConfig)))
-	default:
-		s.loadText(file, text)
-	}
+	s.loadText(file, text)
 }
 
 // ipv6First matches a list that is no YAML although it begins with a bracket, such as [::1]:10911,[::2]:10911.
 var ipv6First = regexp.MustCompile(`^\[[^][,]*]:`)
 
-// lineEnds makes the line ends of all systems one.
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
-func (s *settings) loadText(file string, raw []byte) {
-	// Editors and shells on Windows write a byte order mark, and UTF-16.
-	raw, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
-	text := lineEnds.Replace(string(raw))
-	switch {
-	case err != nil || strings.Contains(text, "\x00"):
-		s.fail(ErrConfigFile.WithMsg("the file is no text in UTF-8").WithRemedy("save it as UTF-8"), "", file)
-		return
-	case s.takesProperties && isProperties(file, text):
+func (s *settings) loadText(file, text string) {
+	if s.takesProperties && isProperties(file, text) {
 		s.loadProperties(file, text)
-	default:
+	} else {
 		y := yamlReader{s: s, place: func(line int) string { return fmt.Sprintf("%s:%d", file, line) }}
 		y.document([]byte(text))
 	}
@@ -134,33 +113,20 @@ func (s *settings) loadText(file string, raw []byte) {
 	}
 }
 
-// invisible matches a line up to a character that looks like a space, or like nothing, and is neither. Text that is
-// copied from a web page has them. Comments may have them.
-var invisible = regexp.MustCompile(`^[^#]*?([^\P{Zs} ]|\p{Cf})`)
-
-// reportInvisible names the first such character: as an error where the file has others, which it may explain.
+// reportInvisible names the first invisible character: as an error where the file has others, which it may explain.
 func (s *settings) reportInvisible(file, text string) {
-	for i, line := range strings.Split(text, "\n") {
-		found := invisible.FindStringSubmatch(line)
-		if found == nil {
-			continue
-		}
-		name := "an invisible character"
-		if found[1] == "\u00a0" {
-			name = "a no-break space"
-		}
-		r, _ := utf8.DecodeRuneInString(found[1])
-		what := fmt.Sprintf("column %d has %s (%U)", utf8.RuneCountInString(found[0]), name, r)
-		const remedy = "remove it, or type a plain space"
-		place := fmt.Sprintf("%s:%d", file, i+1)
-		e := ErrConfigFile.WithMsg("%s", what).WithRemedy(remedy).With(sourceKey, place)
-		if len(s.errs) == 0 {
-			s.notes, s.unseen = append(s.notes, note{slog.LevelWarn, place + ": " + what + "; " + remedy}), e
-			return
-		}
-		s.errs = slices.Insert(s.errs, 0, error(e))
+	line, column, name := textfile.FindInvisible(text)
+	if line == 0 {
 		return
 	}
+	const remedy = "remove it, or type a plain space"
+	place, what := fmt.Sprintf("%s:%d", file, line), fmt.Sprintf("column %d has %s", column, name)
+	e := ErrConfigFile.WithMsg("%s", what).WithRemedy(remedy).With(sourceKey, place)
+	if len(s.errs) == 0 {
+		s.notes, s.unseen = append(s.notes, note{slog.LevelWarn, place + ": " + what + "; " + remedy}), e
+		return
+	}
+	s.errs = slices.Insert(s.errs, 0, error(e))
 }
 
 // serviceLink matches the variables that Kubernetes sets in every pod for a Service of a name like ours.
@@ -257,6 +223,7 @@ func (s *settings) setText(f *field, text, source string) {
 			return
 		}
 		s.sources[f.key] = source
+		s.noteBinaryUnit(f.v, text, source)
 		return
 	}
 	trimmed := strings.TrimSpace(text)

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // What a reader of the file cannot see is named.
@@ -24,7 +26,11 @@ func TestInvisibleFaultsOfAFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.loadText("f", []byte(tc.text))
+		text, err := textfile.Decode([]byte(tc.text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.loadText("f", text)
 		var gotErr, gotNote string
 		if err := errors.Join(s.errs...); err != nil {
 			gotErr = Explain(err)
@@ -51,5 +57,26 @@ func TestAddressesInAListWithinBraces(t *testing.T) {
 			errdefs.ReasonOf(err) != "CONFIG_FILE" {
 			t.Errorf("%s is read as %q: %v", item, cfg.HA.Peers, err)
 		}
+	}
+}
+
+func TestEachSourceHasTheSameUnits(t *testing.T) {
+	var cfg struct {
+		File, Variable, Flag Size
+		Timeout              time.Duration
+		Age                  Hours
+	}
+	s, err := newSettings(&cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.loadText("f", "file: 700GB\ntimeout: 1d12h\nage: 1d12h")
+	err = s.load("", "X_", []string{"X_VARIABLE=700Gi"}, []string{"flag=1.5TiB"})
+	if err != nil || cfg.File != 700<<30 || cfg.Variable != 700<<30 || cfg.Flag != 3<<39 ||
+		cfg.Timeout != 36*time.Hour || cfg.Age != Hours(36*time.Hour) {
+		t.Errorf("%+v, %v", cfg, err)
+	}
+	if len(s.notes) != 1 || !strings.HasPrefix(s.notes[0].text, "f:1: 700GB is read as 700GiB") {
+		t.Errorf("the notes are %v", s.notes)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 var (
@@ -104,9 +106,9 @@ func setScalar(v reflect.Value, text string) error {
 		return u.UnmarshalText([]byte(text))
 	}
 	if v.Type() == durationType {
-		d, err := time.ParseDuration(text)
+		d, err := units.ParseDuration(text)
 		if err != nil {
-			return fmt.Errorf("%q is no duration: write a number with ms, s, m or h, such as 500ms, 5s, 1h30m", text)
+			return fmt.Errorf("%q is no duration: write a number with ms, s, m, h or d, such as 500ms, 5s, 1d12h", text)
 		}
 		v.SetInt(int64(d))
 		return nil

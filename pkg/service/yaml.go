@@ -167,7 +167,9 @@ func (y *yamlReader) into(n ast.Node, v reflect.Value, key string) {
 	}
 	if err := setScalar(v, text); err != nil {
 		y.bad(n, key, "%s", err.Error())
+		return
 	}
+	y.s.noteBinaryUnit(v, text, y.place(line(n)))
 }
 
 func (y *yamlReader) list(n ast.Node, v reflect.Value, key string) {

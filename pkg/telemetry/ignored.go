@@ -2,7 +2,9 @@ package telemetry
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"math"
 	"os"
@@ -11,6 +13,9 @@ import (
 	"strings"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/pemfile"
 )
 
 // reportVariables logs each OTEL_* variable that lacks its standard effect, with what to set. None is an error, because
@@ -169,11 +174,14 @@ func (c *Config) objectionToOption(name, option, signal string) string {
 		return cmp.Or(oneOf(word(name), "true", "false"), when(u != nil && plain != (word(name) == "true"),
 			"the endpoint decides; begin it with http:// for plain text, or with https:// for TLS"))
 	case "CERTIFICATE":
-		return needsTLS
+		_, err := pemfile.Pool(text(name))
+		return cmp.Or(needsTLS, objectionToFile(err, "tls.caFile"))
 	case "CLIENT_CERTIFICATE", "CLIENT_KEY":
 		prefix := strings.TrimSuffix(name, option)
 		certificate, key := prefix+"CLIENT_CERTIFICATE", prefix+"CLIENT_KEY"
-		return cmp.Or(when(text(certificate) == "" || text(key) == "", "set "+certificate+" and "+key), needsTLS)
+		_, err := pemfile.KeyPair(text(certificate), text(key))
+		return cmp.Or(when(text(certificate) == "" || text(key) == "", "set "+certificate+" and "+key), needsTLS,
+			objectionToFile(err, map[string]string{certificate: "tls.certFile", key: "tls.keyFile"}[name]))
 	case "COMPRESSION":
 		return oneOf(text(name), "gzip", None)
 	case "TIMEOUT":
@@ -186,6 +194,16 @@ func (c *Config) objectionToOption(name, option, signal string) string {
 		return oneOf(word(name), "explicit_bucket_histogram", "base2_exponential_bucket_histogram")
 	}
 	return unsupported
+}
+
+// objectionToFile returns an error of pemfile if it is about the file in that role. The exporter reports a file that
+// it cannot open.
+func objectionToFile(err error, role string) string {
+	_, unopened := errors.AsType[*fs.PathError](err)
+	if e := errdefs.As(err); e != nil && e.Field == role && !unopened {
+		return e.WithField("").Error()
+	}
+	return ""
 }
 
 func (c *Config) objectionToEndpoint(name, signal string) string {

@@ -3,6 +3,8 @@ package telemetry
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"net/url"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp"
@@ -11,6 +13,9 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/tandemlog/tandem/pkg/pemfile"
 )
 
 // The protocols of OTLP.
@@ -64,7 +69,26 @@ func (c *Config) overHTTP(signal string) bool {
 	return protocol != protocolGRPC
 }
 
-// spanExporter returns an exporter that reads its headers, certificates, compression and timeout from the variables.
+// tlsOf returns the certificates that the variables name for a signal, or nil. The exporters read these files too, but
+// skip what they cannot read. A file that is refused here is left out, and reportVariables says why.
+func tlsOf(signal string, u *url.URL) (c *tls.Config) {
+	for _, prefix := range []string{"OTEL_EXPORTER_OTLP_", variable("OTEL_EXPORTER_OTLP_*_", signal)} {
+		ca, cert, key := text(prefix+"CERTIFICATE"), text(prefix+"CLIENT_CERTIFICATE"), text(prefix+"CLIENT_KEY")
+		if ca == "" && (cert == "" || key == "") || u != nil && u.Scheme == "http" {
+			continue
+		}
+		c = cmp.Or(c, &tls.Config{MinVersion: tls.VersionTLS12})
+		if pool, err := pemfile.Pool(ca); err == nil {
+			c.RootCAs = pool
+		}
+		if pair, err := pemfile.KeyPair(cert, key); err == nil {
+			c.Certificates = []tls.Certificate{pair}
+		}
+	}
+	return c
+}
+
+// spanExporter returns an exporter that reads its headers, compression and timeout from the variables.
 func (c *Config) spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 	u := c.exportURL(signalSpans, tracesPath)
 	protocol, _ := c.protocolOf(signalSpans)
@@ -73,17 +97,17 @@ func (c *Config) spanExporter(ctx context.Context) (sdktrace.SpanExporter, error
 		if u != nil {
 			options = append(options, otlptracegrpc.WithEndpointURL(u.String()))
 		}
+		if secure := tlsOf(signalSpans, u); secure != nil {
+			options = append(options, otlptracegrpc.WithTLSCredentials(credentials.NewTLS(secure)))
+		}
 		return otlptracegrpc.New(ctx, options...)
 	}
 	encoding := otlptracehttp.EncodingProtobuf
 	if protocol == protocolJSON {
 		encoding = otlptracehttp.EncodingJSON
 	}
-	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(u.String()), otlptracehttp.WithEncoding(encoding)}
-	if u.Scheme == "http" { // The exporter would refuse a certificate of the variables.
-		options = append(options, otlptracehttp.WithTLSClientConfig(nil))
-	}
-	return otlptracehttp.New(ctx, options...)
+	return otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(u.String()), otlptracehttp.WithEncoding(encoding),
+		otlptracehttp.WithTLSClientConfig(tlsOf(signalSpans, u)))
 }
 
 // metricExporter is like spanExporter. Its exporter does not retry, because the next metrics come soon.
@@ -96,13 +120,11 @@ func (c *Config) metricExporter(ctx context.Context) (sdkmetric.Exporter, error)
 		if u != nil {
 			options = append(options, otlpmetricgrpc.WithEndpointURL(u.String()))
 		}
+		if secure := tlsOf(signalMetrics, u); secure != nil {
+			options = append(options, otlpmetricgrpc.WithTLSCredentials(credentials.NewTLS(secure)))
+		}
 		return otlpmetricgrpc.New(ctx, options...)
 	}
-	options := []otlpmetrichttp.Option{
-		otlpmetrichttp.WithEndpointURL(u.String()), otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{}),
-	}
-	if u.Scheme == "http" {
-		options = append(options, otlpmetrichttp.WithTLSClientConfig(nil))
-	}
-	return otlpmetrichttp.New(ctx, options...)
+	return otlpmetrichttp.New(ctx, otlpmetrichttp.WithEndpointURL(u.String()),
+		otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{}), otlpmetrichttp.WithTLSClientConfig(tlsOf(signalMetrics, u)))
 }

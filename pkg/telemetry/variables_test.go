@@ -2,6 +2,8 @@ package telemetry_test
 
 import (
 	"cmp"
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -12,6 +14,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -117,6 +120,9 @@ var variableCases = []variableCase{
 	{set: "~ENDPOINT={tls} ~CERTIFICATE={pem} ~*CLIENT_CERTIFICATE={pem} ~*CLIENT_KEY={pem}", seen: "certificates=1"},
 	{set: "~ENDPOINT={tls} ~CERTIFICATE={pem} ~*CLIENT_KEY={pem}", seen: "certificates=0", logged: "CLIENT_CERTIFICATE"},
 	{set: "~ENDPOINT={tls} ~CERTIFICATE={pem} ~TRACES_CERTIFICATE={pem}.absent", logged: "TRACES_CERTIFICATE"},
+	{set: "~ENDPOINT={tls} ~*CERTIFICATE={pem}.joined", seen: "certificates=0"},
+	{set: overHTTP + "~ENDPOINT={tls} ~*CERTIFICATE={pem}.joined", seen: "certificates=0"},
+	{set: "~ENDPOINT={tls} ~CERTIFICATE={pem} ~TRACES_CERTIFICATE={pem}.truncated", logged: "is incomplete"},
 	{set: "~*HEADERS=tenant=a%2Cb", seen: "tenant=a,b"},
 	{set: "~*HEADERS=hunter2", logged: "HEADERS"},
 	{set: "~LOGS_HEADERS=key=hunter2", logged: "LOGS_HEADERS"},
@@ -202,6 +208,12 @@ func serveDescribing(t *testing.T, out io.Writer) *strings.Replacer {
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
 	testkit.Must(t, cmp.Or(err, os.WriteFile(file, both, 0o600)))
+	template, signer := &x509.Certificate{}, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	der, err := x509.CreateCertificate(rand.Reader, template, template, signer.Public(), signer)
+	testkit.Must(t, err)
+	other := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	testkit.Must(t, os.WriteFile(file+".joined", slices.Concat(other, []byte("\ufeff"), both), 0o600))
+	testkit.Must(t, os.WriteFile(file+".truncated", slices.Concat(both, both[:100]), 0o600))
 	return strings.NewReplacer(
 		"{plain}", plain.Listener.Addr().String(), "{tls}", secure.Listener.Addr().String(), "{pem}", file)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/nearest"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 var errNotHonoured = errdefs.New(errdefs.InvalidArgument, "KEY_NOT_HONOURED", "cannot be honoured")
@@ -79,6 +80,23 @@ func (b *brokerConf) number(key string, least, most int64) int64 {
 	}
 	b.fail(key, errdefs.Invalid("", "%q is no whole number within %d and %d", text, least, most))
 	return 0
+}
+
+// milliseconds is number for a line that may also have a duration.
+func (b *brokerConf) milliseconds(key string, least int64) int64 {
+	d, err := units.ParseDuration(b.byKey[key].Value)
+	if n := d.Milliseconds(); err == nil && d%time.Millisecond == 0 && least <= n && n <= math.MaxInt32 {
+		return n
+	}
+	return b.number(key, least, math.MaxInt32)
+}
+
+// size is number for a line that may also have a size.
+func (b *brokerConf) size(key string, least, most int64) int64 {
+	if n, err := units.ParseSize(b.byKey[key].Value); err == nil && least <= n && n <= most {
+		return n
+	}
+	return b.number(key, least, most)
 }
 
 // ratio returns the value of a line within bounds, with a note if that changes what the storage gets.
@@ -248,7 +266,7 @@ func (b *brokerConf) dropUnusableQuota() {
 	if !b.is(enable, "true") && !b.is(enable, "false") {
 		drop(enable, "true or false")
 	}
-	if n, err := strconv.ParseInt(b.byKey[rate].Value, 10, 64); err != nil || n < 1 {
+	if n, err := units.ParseSize(b.byKey[rate].Value); err != nil || n < 1 {
 		drop(rate, "a positive number of bytes")
 	}
 }
@@ -263,10 +281,10 @@ func (b *brokerConf) translateValues() {
 	}
 	millis := func(n int64) string { return strconv.FormatInt(n, 10) + "ms" }
 	for _, key := range millisInStorage {
-		b.set("storage."+key, millis(b.number(key, 0, math.MaxInt32)), key)
+		b.set("storage."+key, millis(b.milliseconds(key, 0)), key)
 	}
 	const offsets, rarest = "flushConsumerOffsetInterval", 5000 // config sync saves no less often
-	interval := b.number(offsets, 1, math.MaxInt32)
+	interval := b.milliseconds(offsets, 1)
 	if b.set("configsync."+offsets, millis(min(interval, rarest)), offsets); b.used[offsets] && interval > rarest {
 		b.d.Note(slog.LevelInfo, "%s: %s is %d, the longest that config sync allows",
 			b.byKey[offsets].Source, offsets, rarest)
@@ -276,7 +294,7 @@ func (b *brokerConf) translateValues() {
 		b.set("proxy.maxDelayTime", most.String(), timers)
 	}
 	const queueFile, unit = "mappedFileSizeConsumeQueue", 20 // RocketMQ rounds up to whole units
-	b.set("storage."+queueFile, (b.number(queueFile, 1, math.MaxInt32)+unit-1)/unit*unit, queueFile)
+	b.set("storage."+queueFile, (b.size(queueFile, 1, math.MaxInt32)+unit-1)/unit*unit, queueFile)
 	b.d.Default("proxy.autoCreateTopicEnable", b.c.Storage.AutoCreateTopicEnable, "storage.autoCreateTopicEnable")
 }
 

@@ -3,8 +3,8 @@ package app
 import (
 	"log/slog"
 	"math"
-	"strconv"
 
+	"github.com/tandemlog/tandem/pkg/units"
 	proxy "github.com/tandemlog/tandem/services/proxy/app"
 )
 
@@ -14,16 +14,17 @@ func (b *brokerConf) translatePulls() {
 	for _, limit := range []struct {
 		own, prefix    string
 		inMemory, most int64 // inMemory is the default of RocketMQ
+		read           func(key string, least, most int64) int64
 	}{
-		{"proxy.classic.maxPullMessages", "maxTransferCountOnMessage", 32, proxy.MostPullMessages},
-		{"proxy.classic.maxPullBytes", "maxTransferBytesOnMessage", 256 << 10, proxy.MostPullBytes},
+		{"proxy.classic.maxPullMessages", "maxTransferCountOnMessage", 32, proxy.MostPullMessages, b.number},
+		{"proxy.classic.maxPullBytes", "maxTransferBytesOnMessage", 256 << 10, proxy.MostPullBytes, b.size},
 	} {
 		memory, disk := limit.prefix+"InMemory", limit.prefix+"InDisk"
 		key, value := memory, limit.inMemory
 		if b.has(memory) {
-			value = b.number(memory, 1, math.MaxInt32)
+			value = limit.read(memory, 1, math.MaxInt32)
 		}
-		if onDisk := b.number(disk, 1, math.MaxInt32); onDisk > value {
+		if onDisk := limit.read(disk, 1, math.MaxInt32); onDisk > value {
 			key, value = disk, onDisk
 		}
 		if b.d.IsSet(limit.own) {
@@ -33,7 +34,7 @@ func (b *brokerConf) translatePulls() {
 			b.d.Note(slog.LevelWarn, "%s: %s is %d, the most that a pull can get", b.byKey[key].Source, key, limit.most)
 		}
 		for _, lower := range []string{memory, disk} {
-			if n, err := strconv.ParseInt(b.byKey[lower].Value, 10, 64); err == nil && n < value {
+			if n, err := units.ParseSize(b.byKey[lower].Value); err == nil && n < value {
 				b.d.Note(slog.LevelInfo, "%s: %s has no effect, as the higher limit applies to messages in memory and on "+
 					"the disk alike", b.byKey[lower].Source, lower)
 			}

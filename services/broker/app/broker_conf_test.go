@@ -87,6 +87,13 @@ func TestBrokerConfSetsTheQuota(t *testing.T) {
 	}
 }
 
+func TestBrokerConfTakesUnits(t *testing.T) {
+	load(t, "broker.conf", "maxMessageSize = 8MB\nsyncFlushTimeout=2.5s\nfileReservedTime=1d12h\n"+
+		"maxTransferBytesOnMessageInMemory=1Mi\nhaFlowControlEnable=true\nmaxHaTransferByteInSecond=1.5MiB").
+		has(t, "storage.maxMessageSize=8MiB", "storage.syncFlushTimeout=2.5s", "storage.fileReservedTime=36h",
+			"proxy.classic.maxPullBytes=1MiB", "storage.maxHaTransferByteInSecond=1536KiB")
+}
+
 func TestBrokerConfAsPeopleWriteIt(t *testing.T) {
 	const without, keeps = "is read without its comment", "keeps its # or quotes"
 	for _, tc := range []struct{ line, want, note string }{

@@ -3,14 +3,13 @@ package app
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"net"
 	"os"
 
-	"github.com/goccy/go-yaml"
-
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/pemfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/services/internal/aclimport"
 )
 
 // credentials reads the user that the broker knows this node by.
@@ -23,14 +22,11 @@ func (m *Master) credentials() (remoting.Credentials, error) {
 	if err != nil {
 		return remoting.Credentials{}, errdefs.Invalid(key, "cannot be read").Wrap(err)
 	}
-	var file struct {
-		AccessKey string `yaml:"accessKey"`
-		SecretKey string `yaml:"secretKey"`
+	user, err := aclimport.ReadCredentials(m.CredentialsFile, data)
+	if e := errdefs.As(err); e != nil {
+		return user, errdefs.Invalid(key, "%s", e.Msg).Wrap(e.Cause).WithRemedy("%s", e.Remedy)
 	}
-	if yaml.Unmarshal(data, &file) != nil || file.AccessKey == "" || file.SecretKey == "" { // The parser's error would show the secret.
-		return remoting.Credentials{}, errdefs.Invalid(key, "%s has no accessKey and secretKey, as RocketMQ's tools.yml", m.CredentialsFile)
-	}
-	return remoting.Credentials(file), nil
+	return user, err
 }
 
 // dialer connects to the broker.
@@ -41,12 +37,9 @@ func (m *Master) dialer(plain remoting.Dial) (remoting.Dial, error) {
 	// RocketMQ's clients check no certificate unless configured to (tls.client.authServer), and a broker without one makes its own.
 	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: m.TLSCAFile == ""}
 	if m.TLSCAFile != "" {
-		pem, err := os.ReadFile(m.TLSCAFile)
-		if err != nil {
-			return nil, errdefs.Invalid("master.tlsCaFile", "cannot be read").Wrap(err)
-		}
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, errdefs.Invalid("master.tlsCaFile", "%s has no certificate", m.TLSCAFile)
+		var err error
+		if c.RootCAs, err = pemfile.Pool(m.TLSCAFile); err != nil {
+			return nil, errdefs.As(err).WithField("master.tlsCaFile")
 		}
 	}
 	return withTLS(plain, c), nil

@@ -15,9 +15,15 @@ import (
 
 func TestCredentialsFile(t *testing.T) {
 	for text, want := range map[string]remoting.Credentials{
-		"accessKey: rocketmq2\nsecretKey: 12345678\n": {AccessKey: "rocketmq2", SecretKey: "12345678"}, // RocketMQ's own tools.yml
-		"accessKey: rocketmq2\n":                      {},
-		"secretKey: [hidden\n":                        {},
+		"accessKey: rocketmq2\nsecretKey: 12345678\n":        {AccessKey: "rocketmq2", SecretKey: "12345678"}, // RocketMQ's own tools.yml
+		"accessKey: rocketmq2\n":                             {},
+		"\ufeffaccessKey: a\r\nsecretKey: b\r\nother: c\r\n": {AccessKey: "a", SecretKey: "b"},
+		"\xff\xfe" + strings.Join(strings.Split("accessKey: a\nsecretKey: b\n", ""), "\x00") + "\x00": {
+			AccessKey: "a", SecretKey: "b",
+		},
+		"accessKey: a\nsecretKey: '01234567'\n":   {AccessKey: "a", SecretKey: "01234567"},
+		"accessKey: a\nsecretKey: hidden\u00a0\n": {},
+		"secretKey: [hidden\n":                    {},
 	} {
 		name := filepath.Join(t.TempDir(), "tools.yml")
 		write(t, name, text)
@@ -27,6 +33,17 @@ func TestCredentialsFile(t *testing.T) {
 		}
 		if e := errdefs.As(err); e != nil && (e.Field != "master.credentialsFile" || strings.Contains(e.Error(), "hidden")) {
 			t.Errorf("%v", err)
+		}
+	}
+}
+
+func TestASecretWithTwoReadingsNeedsQuotes(t *testing.T) {
+	for _, secret := range []string{"01234567", "1_000", "0x1F", "1.50", "1e3", "+5", "True", ".inf"} {
+		name := filepath.Join(t.TempDir(), "tools.yml")
+		write(t, name, "accessKey: a\nsecretKey: "+secret+"\n")
+		got, err := (&Master{CredentialsFile: name}).credentials()
+		if e := errdefs.As(err); e == nil || !strings.Contains(e.Msg, "tools.yml:2: ") || !strings.Contains(e.Remedy, "quotes") {
+			t.Errorf("%q: %v, %v", secret, got, err)
 		}
 	}
 }

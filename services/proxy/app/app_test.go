@@ -48,7 +48,7 @@ func TestConfig(t *testing.T) {
 		"drainDelay":            func(c *Config) { c.DrainDelay = c.ShutdownTimeout },
 		"allowPlainText":        func(c *Config) { c.AllowPlainText = false },
 		"tls.requireClientCert": func(c *Config) { c.TLS.RequireClientCert = true },
-		"brokerTls":             func(c *Config) { c.BrokerTLS.CAFile = filepath.Join(t.TempDir(), "missing") },
+		"brokerTls.caFile":      func(c *Config) { c.BrokerTLS.CAFile = filepath.Join(t.TempDir(), "missing") },
 	} {
 		c := defaultConfig()
 		change(c)

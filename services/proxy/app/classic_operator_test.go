@@ -139,6 +139,7 @@ func TestMqadminSetsADedupWindow(t *testing.T) {
 	topic := fields{"readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG"}
 	for _, step := range []struct{ change, refusal, want string }{
 		{"+message.type=FIFO,+dedup.window=2m", "", "dedup.window:2m "},
+		{"+dedup.window=0d5m", "", "dedup.window:5m0s "},
 		{"+dedup.window=30s", "", "dedup.window:30s "},
 		{"", "", "dedup.window:30s "},
 		{"+dedup.window=120", "is no duration", "dedup.window:30s "},

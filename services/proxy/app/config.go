@@ -195,7 +195,7 @@ func (c *Config) checkTLS() error {
 	}
 	_, err := grpcx.NewDialer(grpcx.ClientOptions{TLS: c.BrokerTLS.tls()}) // it reads the files
 	if e := errdefs.As(err); e != nil {
-		return e.WithField("brokerTls")
+		return e.WithField("brokerTls" + strings.TrimPrefix(e.Field, "tls"))
 	}
 	return cmp.Or(err, c.TLS.section().Validate(""))
 }

@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/textfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/internal/rights/follow"
 )
@@ -55,8 +57,9 @@ func (k *Service) ImportRights(
 }
 
 func (k *Service) readExport(file []byte) (*rights.Document, error) {
-	d, err := rights.DecodeFile(file)
-	if err != nil {
+	text, err := textfile.Decode(file)
+	d, damage := rights.DecodeFile([]byte(text))
+	if err = cmp.Or(err, damage); err != nil {
 		return nil, errdefs.Invalid("document", "is no intact export").Wrap(err)
 	}
 	if d.Version.ID == "" {

@@ -19,6 +19,7 @@ import (
 
 // checkAndSetAttributes replaces the attributes of an entry. Unknown names are kept, unless they look misspelt.
 func checkAndSetAttributes(have *map[string]string, next map[string]string, known rocketmq.Attributes) error {
+	next = maps.Clone(next)
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		if before, had := (*have)[name]; had && before == next[name] {
 			continue
@@ -26,8 +27,11 @@ func checkAndSetAttributes(have *map[string]string, next map[string]string, know
 		if err := checkAttribute(name, next[name], known); err != nil {
 			return err
 		}
+		if name == rocketmq.AttributeDedupWindow {
+			next[name] = rocketmq.StoredDedupWindow(next[name])
+		}
 	}
-	*have = maps.Clone(next)
+	*have = next
 	return nil
 }
 

@@ -1,19 +1,16 @@
 package bucket
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
-	"io"
 	"io/fs"
-	"os"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // keys are the credentials in a file or the environment. They expire, so that a changed file takes effect.
@@ -32,14 +29,14 @@ var printable = regexp.MustCompile(`^[ -~]*$`)
 func (k *keys) Retrieve() (credentials.Value, error) {
 	get, lacks := k.getenv, ErrNoCredentials
 	if k.file != "" {
-		text, err := readSmall(k.file)
+		text, err := textfile.Read(k.file, 1<<20)
 		if err != nil {
 			// The name is left out, as it is a secret if the operator has confused the file with its content.
 			if e, ok := errors.AsType[*fs.PathError](err); ok {
 				err = e.Err
 			}
 			return credentials.Value{}, lacks.WithMsg("the credentials file cannot be read").Wrap(err).
-				WithRemedy("check its name and its permissions")
+				WithRemedy("check its name, its permissions and its encoding")
 		}
 		values := parseCredentials(text, cmp.Or(k.getenv("AWS_PROFILE"), "default"))
 		get = func(name string) string { return values[name] }
@@ -58,15 +55,6 @@ func (k *keys) Retrieve() (credentials.Value, error) {
 	return v, nil
 }
 
-func readSmall(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(io.LimitReader(f, 1<<20))
-	return text, errors.Join(err, f.Close())
-}
-
 var (
 	section = regexp.MustCompile(`^\[\s*(?:profile\s+)?(.*?)\s*\]`)
 	// The value is in double quotes, in single quotes, or ends with the line or before a comment.
@@ -75,13 +63,10 @@ var (
 
 // parseCredentials returns the settings of a profile, or else those outside all profiles, by names in upper case. A
 // file with a single profile needs no choice.
-func parseCredentials(text []byte, profile string) map[string]string {
-	if decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text); err == nil {
-		text = decoded
-	}
+func parseCredentials(text, profile string) map[string]string {
 	profiles, current := map[string]map[string]string{}, ""
-	for _, line := range bytes.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		line := strings.TrimSpace(string(line))
+	for line := range strings.Lines(text) {
+		line = strings.TrimSpace(line)
 		if m := section.FindStringSubmatch(line); m != nil {
 			current = m[1]
 		} else if m := setting.FindStringSubmatch(line); m != nil {

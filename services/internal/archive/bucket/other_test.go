@@ -3,13 +3,19 @@ package bucket
 import (
 	"context"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestPortable(t *testing.T) {
@@ -43,6 +49,27 @@ func TestAMachineWithoutCAsGetsTheBundle(t *testing.T) {
 	own.AddCert(&x509.Certificate{Raw: []byte("own")})
 	if orBundle(own) != own {
 		t.Error("the machine's CAs are replaced")
+	}
+}
+
+func TestNoCertificateOfTheNamedFileIsSkipped(t *testing.T) {
+	server := httptest.NewTLSServer(nil)
+	server.Close()
+	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+	file := filepath.Join(t.TempDir(), "ca.crt")
+	c := Config{Getenv: func(name string) string { return map[string]string{"SSL_CERT_FILE": file}[name] }}
+	if _, err := roots(c); err != nil {
+		t.Errorf("the chart names a file that may be missing: %v", err)
+	}
+	testkit.Must(t, os.WriteFile(file, []byte("\ufeff  "+ca), 0o600))
+	pool, err := roots(c)
+	testkit.Must(t, err)
+	if _, err := server.Certificate().Verify(x509.VerifyOptions{Roots: pool}); err != nil {
+		t.Error(err)
+	}
+	testkit.Must(t, os.WriteFile(file, []byte(ca+ca[:100]), 0o600))
+	if _, err := roots(c); err == nil || !strings.HasPrefix(err.Error(), "SSL_CERT_FILE: "+file+":") {
+		t.Errorf("a truncated certificate: %v", err)
 	}
 }
 

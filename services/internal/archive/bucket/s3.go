@@ -49,7 +49,11 @@ func openS3(a address, c Config) (Bucket, error) {
 		MaxIdleConnsPerHost: 16, IdleConnTimeout: 15 * time.Second, TLSHandshakeTimeout: c.Timeout,
 	}}
 	if !plain {
-		s.transport.TLSClientConfig = &tls.Config{RootCAs: roots()}
+		trusted, err := roots(c)
+		if err != nil {
+			return nil, err
+		}
+		s.transport.TLSClientConfig = &tls.Config{RootCAs: trusted}
 	}
 	provider, err := providerOf(a, c)
 	if err != nil {
@@ -86,9 +90,13 @@ func providerOf(a address, c Config) (credentials.Provider, error) {
 	case server == "true":
 		server = ""
 	}
+	trusted, err := roots(c)
+	if err != nil {
+		return nil, err
+	}
 	transport := &http.Transport{
 		Proxy:       proxyOfRole(c.Getenv, http.ProxyFromEnvironment),
-		DialContext: c.Network.Dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots()},
+		DialContext: c.Network.Dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: trusted},
 	}
 	return role{&credentials.IAM{Endpoint: server, Client: &http.Client{Transport: transport, Timeout: c.Timeout}}}, nil
 }

@@ -25,6 +25,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/textfile"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 )
@@ -218,7 +219,7 @@ func TestCredentialsAsPeopleSaveThem(t *testing.T) {
 	c.CredentialsFile = filepath.Join(t.TempDir(), "credentials")
 	c.Getenv = func(string) string { return "" }
 	for _, text := range []string{
-		ini, wide,
+		ini, wide, strings.Replace(ini, "[default]", "\ufeff[default]", 1),
 		"\ufeffAWS_ACCESS_KEY_ID=AKIAKEY\nAWS_SECRET_ACCESS_KEY=se/cr+et=",
 		"export AWS_ACCESS_KEY_ID=\"AKIAKEY\" # mine\nexport AWS_SECRET_ACCESS_KEY='se/cr+et='  \n",
 		"[profile tandem]\naws_access_key_id: AKIAKEY\naws_secret_access_key: se/cr+et=\n",
@@ -227,7 +228,9 @@ func TestCredentialsAsPeopleSaveThem(t *testing.T) {
 		if err := open(t, c).Put(t.Context(), "a", nil); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
-		if got := bucket.ParseCredentials([]byte(text), "default")["AWS_SECRET_ACCESS_KEY"]; got != secretKey {
+		decoded, err := textfile.Decode([]byte(text))
+		testkit.Must(t, err)
+		if got := bucket.ParseCredentials(decoded, "default")["AWS_SECRET_ACCESS_KEY"]; got != secretKey {
 			t.Errorf("%q has the secret %q", text, got)
 		}
 	}
@@ -261,7 +264,7 @@ func FuzzCredentialsAndAddresses(f *testing.F) {
 	f.Add("[default]\na = 'b' # c\n")
 	f.Add("s3://bucket/a?endpoint=http://h:1&role=true")
 	f.Fuzz(func(t *testing.T, text string) {
-		for name, value := range bucket.ParseCredentials([]byte(text), "default") {
+		for name, value := range bucket.ParseCredentials(text, "default") {
 			if name == "" || strings.ContainsAny(value, "\r\n") {
 				t.Errorf("%q = %q", name, value)
 			}

@@ -3,15 +3,14 @@ package certwatch
 import (
 	"bytes"
 	"cmp"
-	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/pemfile"
 )
 
 // Files are the PEM files of one end of a TLS connection. Each name may be empty.
@@ -66,23 +65,26 @@ func (w *watchedFiles) reload() {
 			return
 		}
 	}
-	cert, key, ca := contentOf(w.Cert), contentOf(w.Key), contentOf(w.CA)
-	contents := [][]byte{cert, key, ca}
+	contents := [][]byte{contentOf(w.Cert), contentOf(w.Key), contentOf(w.CA)}
 	if slices.EqualFunc(contents, w.contents, bytes.Equal) {
 		return
 	}
 	w.contents = contents
-	if _, err := tls.X509KeyPair(cert, key); w.Cert != "" && err != nil {
-		return
-	}
 	earliest := map[string]*x509.Certificate{}
-	for file, content := range map[string][]byte{w.Cert: cert, w.CA: ca} {
+	if w.Cert != "" {
+		if _, err := pemfile.KeyPair(w.Cert, w.Key); err != nil {
+			return
+		}
+	}
+	for _, file := range []string{w.Cert, w.CA} {
 		if file == "" {
 			continue
 		}
-		if earliest[file] = firstToExpire(content); earliest[file] == nil {
+		all, err := pemfile.Chain(file)
+		if err != nil {
 			return
 		}
+		earliest[file] = firstToExpire(all)
 	}
 	w.firstToExpireByFile = earliest
 }
@@ -93,15 +95,8 @@ func contentOf(file string) []byte {
 	return content
 }
 
-// firstToExpire returns nil if the PEM text has no certificate. A CA does not count if the text also has its renewal,
-// which vouches for the same certificates.
-func firstToExpire(text []byte) (first *x509.Certificate) {
-	var all []*x509.Certificate
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
-			all = append(all, c)
-		}
-	}
+// firstToExpire does not count a CA beside its renewal, which vouches for the same certificates.
+func firstToExpire(all []*x509.Certificate) (first *x509.Certificate) {
 	for _, c := range all {
 		renewed := c.IsCA && slices.ContainsFunc(all, func(other *x509.Certificate) bool {
 			return other.NotAfter.After(c.NotAfter) && bytes.Equal(other.RawSubject, c.RawSubject) &&

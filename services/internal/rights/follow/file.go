@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // readFile takes the document of rights.file if the file has changed.
@@ -29,11 +30,11 @@ func (f *Follower) readFile() {
 }
 
 func (f *Follower) takeFile(name string) error {
-	data, err := os.ReadFile(name)
+	text, err := textfile.Read(name, 8*rights.MaxFile) // It may be indented, and in UTF-16.
 	if err != nil {
 		return err
 	}
-	d, err := rights.DecodeFile(data)
+	d, err := rights.DecodeFile([]byte(text))
 	if err == nil {
 		err = f.Take(d.EncodeFile())
 	}

@@ -12,6 +12,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -207,13 +208,13 @@ func (d *Dispatcher) runQueues(ctx context.Context) error {
 			if !d.full.Swap(true) {
 				d.o.Log.Error("no space for queue units, dispatching waits", slog.Any("error", err))
 			}
-			sleep(ctx, pause)
+			backoff.Sleep(ctx, pause)
 			continue
 		case err != nil && errors.Is(readable.Err(), watermark.ErrTruncated):
 			<-waiting.Done() // the log is being truncated: Truncated follows
 			continue
 		case retryDelay(err) > 0:
-			sleep(waiting, retryDelay(err))
+			backoff.Sleep(waiting, retryDelay(err))
 			continue
 		case err != nil:
 			return err
@@ -239,15 +240,6 @@ func retryDelay(err error) time.Duration {
 		return e.RetryAfter
 	}
 	return 0
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }
 
 // dispatchWindow dispatches one window of the log with the lock held, and reports whether more is left before to.

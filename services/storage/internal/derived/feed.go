@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -150,11 +151,11 @@ func (f *Feed) run(ctx context.Context) {
 		more, err := f.step(ctx)
 		switch {
 		case errors.Is(err, errTruncated):
-			sleep(ctx, gatherTime)
+			backoff.Sleep(ctx, gatherTime)
 		case vfs.IsScarce(err):
-			sleep(ctx, pause)
+			backoff.Sleep(ctx, pause)
 		case err != nil:
-			sleep(ctx, retry)
+			backoff.Sleep(ctx, retry)
 			retry = min(2*retry, maxPause)
 		case !more:
 			retry = pause
@@ -183,7 +184,7 @@ func (f *Feed) idle(ctx context.Context, dispatched *watermark.Mark, seen int64)
 	if !started {
 		<-ctx.Done()
 	} else if dispatched.WaitUntil(ctx, seen+1, until) == nil {
-		sleep(ctx, gatherTime)
+		backoff.Sleep(ctx, gatherTime)
 	}
 }
 

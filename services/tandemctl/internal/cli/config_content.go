@@ -5,11 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // tableFile returns data as the file that RocketMQ calls name; nil if it has none of that name.
@@ -23,11 +21,11 @@ func tableFile(name string, data []byte) *config.File {
 
 // tablesIn returns the tables of a file: by its name where that is RocketMQ's, else by its content.
 func tablesIn(path string, data []byte) ([]*config.File, error) {
-	// Editors and shells on Windows write a byte order mark, and UTF-16.
-	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	text, err := textfile.Decode(data)
 	if err != nil {
-		return nil, usagef("%s is not UTF-8 text", path)
+		return nil, usagef("%s: %v", path, err)
 	}
+	data = []byte(text)
 	if file := tableFile(filepath.Base(path), data); file != nil {
 		return []*config.File{file}, nil
 	}

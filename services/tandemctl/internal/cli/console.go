@@ -214,7 +214,7 @@ func (f *consoleFlags) listener(ctx context.Context, log io.Writer) (_ net.Liste
 	} else if f.cert != "" {
 		files := grpcx.TLSSection{CertFile: f.cert, KeyFile: f.key}
 		if current, _, err = files.Configs(slog.New(slog.NewTextHandler(log, nil))); err != nil {
-			return nil, "", usagef("--https-cert and --https-key: %v", err)
+			return nil, "", usagef("%s", httpsFlags.Replace(err.Error()))
 		}
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", f.listen)
@@ -241,3 +241,6 @@ func (p *play) introduceConsole(w io.Writer) {
 	}
 	sayf(w, "  %s console   # then watch it in a browser: http://%s/\n", p.a.name(), defaultConsoleAddr)
 }
+
+// httpsFlags turns the names of the TLS settings into the console's flags.
+var httpsFlags = strings.NewReplacer("tls.certFile", "--https-cert", "tls.keyFile", "--https-key")

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/tandemctl/internal/aclimport"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // A secret has no flag: other users of a machine see command lines.
@@ -93,8 +93,11 @@ func (a *app) secretFrom(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	secret := strings.TrimRight(aclimport.Text(data), "\n")
+	text, err := textfile.Decode(data)
+	secret := strings.TrimRight(text, "\n")
 	switch {
+	case err != nil:
+		return "", usagef("--secret-file %s: %v", file, err)
 	case secret == "" || strings.Contains(secret, "\n"):
 		return "", usagef("--secret-file %s must have the secret as its only line", file)
 	case secret != strings.TrimSpace(secret):

@@ -10,7 +10,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/human"
-	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 // waitFlags are the flags of put that make a message wait.
@@ -45,7 +45,7 @@ func (f *waitFlags) parse(cmd *cobra.Command) error {
 	case given == "half" && f.half == "":
 		return usagef("--half needs the name of a producer group")
 	case given == "at":
-		if _, err := operation.ParseDuration(f.at); err == nil {
+		if _, err := units.ParseDuration(f.at); err == nil {
 			return usagef("--at takes a date and time; for a time from now write --delay %s", f.at)
 		}
 		var err error

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 // parent makes cmd a command that only holds others. Without one of them it prints its help.
@@ -50,8 +50,11 @@ func offer(cmd *cobra.Command, flag string, words ...string) {
 	_ = cmd.RegisterFlagCompletionFunc(flag, complete) // the flag exists
 }
 
-// spoken is a flag's number or duration, also as people write it: 10k, 2d.
-type spoken struct{ pflag.Value }
+// spoken is a flag's number or duration, also as people write it: 10k, 2d, 1.5GiB.
+type spoken struct {
+	pflag.Value
+	countsBytes bool
+}
 
 // speak makes all numbers and durations of a command, and of those below it, spoken ones.
 func speak(cmd *cobra.Command) {
@@ -60,7 +63,7 @@ func speak(cmd *cobra.Command) {
 			switch f.Value.Type() {
 			case "int", "int32", "int64", "uint64", "duration":
 				if _, again := f.Value.(*spoken); !again {
-					f.Value = &spoken{f.Value}
+					f.Value = &spoken{f.Value, strings.Contains(f.Usage, "`bytes`")}
 				}
 			}
 		})
@@ -87,7 +90,7 @@ func (s *spoken) Set(text string) error {
 		return nil
 	}
 	if s.Type() == "duration" {
-		d, err := operation.ParseDuration(text)
+		d, err := units.ParseDuration(text)
 		if err != nil {
 			return err
 		}
@@ -101,6 +104,12 @@ func (s *spoken) Set(text string) error {
 		}
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+	if err != nil && s.countsBytes { // 10M is a number and means ten million, whereas 10MB is a size.
+		if n, err = units.ParseSize(text); err != nil {
+			return err
+		}
+		factor = 1
+	}
 	switch {
 	case errors.Is(err, strconv.ErrRange), err == nil && (n > math.MaxInt64/factor || n < math.MinInt64/factor):
 		return errors.New("it is too large")

@@ -8,8 +8,7 @@ import (
 	"io"
 	"iter"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // withoutByteOrderMark returns UTF-8 for a text that begins with a byte order mark, and any other input unchanged.
@@ -19,7 +18,7 @@ func withoutByteOrderMark(r io.Reader) io.Reader {
 	if first, _ := b.Peek(1); len(first) == 0 || first[0] != 0xEF && first[0] < 0xFE {
 		return b
 	}
-	return transform.NewReader(b, unicode.BOMOverride(transform.Nop))
+	return textfile.NewReader(b)
 }
 
 // lines yields the lines of r that are not empty.

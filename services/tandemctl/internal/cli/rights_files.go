@@ -21,8 +21,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/textfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/tandemctl/internal/aclimport"
+	"github.com/tandemlog/tandem/services/internal/aclimport"
 )
 
 // withRights calls f with the accounts as the nodes serve them, because the admin API has no export and no import.
@@ -149,7 +150,7 @@ func (a *app) importRights(ctx context.Context, file string, f rightsImportFlags
 			return err
 		}
 	}
-	if text := aclimport.Text(data); file != "" && exportStart.MatchString(text) {
+	if text, err := textfile.Decode(data); err == nil && file != "" && exportStart.MatchString(text) {
 		return a.importExport(ctx, []byte(text), f)
 	}
 	if f.replace {

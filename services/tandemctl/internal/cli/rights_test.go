@@ -237,7 +237,7 @@ func TestCredentials(t *testing.T) {
 
 func TestImportOfAPlainACL(t *testing.T) {
 	n := startRightsNode(t)
-	r, first := n.ctl("", "rights import ../aclimport/testdata/plain_acl.yml")
+	r, first := n.ctl("", "rights import ../../../internal/aclimport/testdata/plain_acl.yml")
 	if c := first.GetCreate(); c.GetSecret() != "12345678" || !c.GetSkipExisting() ||
 		len(c.GetAccount().GetRules()) != 7 ||
 		!strings.HasSuffix(r.out, "Added: shop-service, operator\nExist, and were left as they are: reporting\n") ||

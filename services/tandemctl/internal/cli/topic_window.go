@@ -42,7 +42,7 @@ func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error
 				windowFlag, f.window, rocketmq.AttributeDedupWindow, text)
 		}
 	}
-	all[rocketmq.AttributeDedupWindow] = f.window
+	all[rocketmq.AttributeDedupWindow] = rocketmq.StoredDedupWindow(f.window)
 	if window == 0 {
 		delete(all, rocketmq.AttributeDedupWindow)
 	}

@@ -26,6 +26,8 @@ func TestDedupWindow(t *testing.T) {
 			"--dedup-window 1m sets it again"},
 		{"update t --dedup-window 3m --perm rw", exitOK, "dedup.window=3m " + normal, ""},
 		{"update t --dedup-window 0 --attribute " + normal, exitOK, normal, ""},
+		{"update t --dedup-window 0d5m", exitOK, "dedup.window=5m0s " + normal, ""},
+		{"update t --dedup-window 0", exitOK, normal, ""},
 		{"update new --dedup-window 1h --create", exitOK, "dedup.window=1h", ""},
 		{"update new --attribute dedup.window=0", exitOK, "dedup.window=0", ""},
 		{"update new --type fifo", exitOK, "dedup.window=0 " + fifo, ""},

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 // plainWidth is the width of text where there is no terminal.
@@ -149,6 +150,7 @@ var flagWords = strings.NewReplacer(
 	"set certFile and keyFile to a pair", "give --tls-cert and --tls-key a pair",
 	"set certFile and keyFile", "give --tls-cert and --tls-key",
 	"certFile and keyFile", "--tls-cert and --tls-key",
+	"tls.certFile", "--tls-cert", "tls.keyFile", "--tls-key", "tls.caFile", "--tls-ca",
 	"check caFile", "check --tls-ca",
 	"caFile", "--tls-ca",
 	"the name that the server's certificate was made for", "the name that the server's certificate was made for (--tls-server-name)",
@@ -205,41 +207,17 @@ func enough(n int64) string {
 type byteSize int64
 
 // String implements pflag.Value.
-func (s *byteSize) String() string {
-	n := int64(*s)
-	for _, u := range sizeUnits {
-		if n >= u.bytes && n%u.bytes == 0 {
-			return itoa(n/u.bytes) + u.name
-		}
-	}
-	return itoa(n)
-}
+func (s *byteSize) String() string { return units.FormatSize(int64(*s)) }
 
 // Type implements pflag.Value.
 func (*byteSize) Type() string { return "size" }
 
-var sizeUnits = []struct {
-	name  string
-	bytes int64
-}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
-
-// Set implements pflag.Value: 16MiB, 16M, 200B, 16777216.
+// Set implements pflag.Value.
 func (s *byteSize) Set(text string) error {
-	number, factor := strings.TrimSpace(text), int64(1)
-	for _, u := range sizeUnits {
-		for _, name := range []string{u.name, u.name[:1] + "B", u.name[:1]} {
-			if cut, ok := strings.CutSuffix(strings.ToUpper(number), strings.ToUpper(name)); ok && factor == 1 {
-				number, factor = cut, u.bytes
-			}
-		}
-	}
-	if factor == 1 {
-		number = strings.TrimSuffix(strings.ToUpper(number), "B")
-	}
-	n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-	if err != nil || n < 0 || n > math.MaxInt64/factor {
+	n, err := units.ParseSize(text)
+	if err != nil || n < 0 {
 		return errors.New("write a number of bytes, or a size such as 16MiB")
 	}
-	*s = byteSize(n * factor)
+	*s = byteSize(n)
 	return nil
 }

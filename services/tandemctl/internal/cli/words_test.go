@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -60,9 +62,25 @@ func TestByteSize(t *testing.T) {
 			t.Errorf("%s: %v, %v", text, &s, err)
 		}
 	}
-	for _, text := range []string{"", "x", "-1", "9999999999999g", "5 TB"} {
+	for _, text := range []string{"", "x", "-1", "9999999999999g", "1,5GiB"} {
 		if err := new(byteSize).Set(text); !strings.Contains(fmt.Sprint(err), "write a number of bytes, or a size") {
 			t.Errorf("%q passed: %v", text, err)
+		}
+	}
+}
+
+func TestAFlagThatCountsBytesTakesNumbersAndSizes(t *testing.T) {
+	cmd := new(cobra.Command)
+	rate := cmd.Flags().Int64("rate", 0, "`bytes` per second")
+	speak(cmd)
+	for text, want := range map[string]int64{"10M": 1e7, "0x10": 16, "10MB": 10 << 20, "1.5TiB": 3 << 39, "7Gi": 7 << 30} {
+		if err := cmd.Flags().Set("rate", text); err != nil || *rate != want {
+			t.Errorf("%s: %d, %v", text, *rate, err)
+		}
+	}
+	for text, want := range map[string]string{"1,5GiB": "is no size", "9999999P": "too large"} {
+		if err := cmd.Flags().Set("rate", text); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

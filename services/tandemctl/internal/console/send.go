@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/units"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -67,7 +68,7 @@ func messageOf(f form) (m *client.Message, delay time.Duration, err error) {
 	}
 	m.Properties[rocketmq.PropertyTestMessage] = "console"
 	if text := f.get("delay"); text != "" {
-		if delay, err = operation.ParseDuration(text); err != nil || delay < time.Millisecond {
+		if delay, err = units.ParseDuration(text); err != nil || delay < time.Millisecond {
 			return nil, 0, errdefs.Invalid("delay", "cannot be %.64q", text).
 				WithRemedy("write a time with its unit, such as `30s`, `5m` or `2d`, or leave it empty")
 		}

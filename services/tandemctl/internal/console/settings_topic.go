@@ -110,7 +110,7 @@ func windowSetting() setting[*config.Topic] {
 					WithRemedy("write `none`, or a time with its unit from `1s` to `1h`")
 			}
 			if window > 0 {
-				t.Attributes[rocketmq.AttributeDedupWindow] = text
+				t.Attributes[rocketmq.AttributeDedupWindow] = rocketmq.StoredDedupWindow(text)
 			}
 			return nil
 		},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/textfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -139,11 +140,11 @@ func (s Store) Current() (string, error) {
 	if s.Dir == "" {
 		return "", nil
 	}
-	raw, err := os.ReadFile(filepath.Join(s.Dir, currentFile))
+	text, err := textfile.Read(filepath.Join(s.Dir, currentFile), 1<<20)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // such as another user's HOME, under sudo
 		return "", nil
 	}
-	return strings.TrimSpace(decode(raw)), err
+	return strings.TrimSpace(text), err
 }
 
 // Use makes a context the current one, or with None takes that back.

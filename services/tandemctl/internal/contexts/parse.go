@@ -7,25 +7,21 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml"
-	encodings "golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/nearest"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 var keys = []string{"addr", "cluster", "tls", "tls-ca", "tls-cert", "tls-key", "tls-server-name"}
 
-// decode returns the text of a file in UTF-8 or, after a byte order mark, in UTF-16.
-func decode(raw []byte) string {
-	text, _, _ := transform.Bytes(encodings.BOMOverride(transform.Nop), raw) // what is no text fails as YAML
-	return string(text)
-}
-
 // parse reads the file of a context.
 func parse(raw []byte) (c Context, _ error) {
-	// Text that was copied from a web page has no-break spaces.
-	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u00a0", " ").Replace(decode(raw))
+	text, err := textfile.Decode(raw)
+	if err != nil {
+		return c, err
+	}
+	text = strings.ReplaceAll(text, "\u00a0", " ") // Text that was copied from a web page has no-break spaces.
 	var settings yaml.MapSlice
 	if err := yaml.Unmarshal([]byte(text), &settings); err != nil {
 		return c, fmt.Errorf("line and column %s", yaml.FormatError(err, false, false))

@@ -2,35 +2,17 @@ package operation
 
 import (
 	"cmp"
-	"errors"
 	"strconv"
 	"strings"
 	"time"
-)
 
-// ParseDuration reads what time.ParseDuration does, and days.
-func ParseDuration(text string) (time.Duration, error) {
-	text = strings.ReplaceAll(text, " ", "")
-	if d, err := time.ParseDuration(text); err == nil {
-		return d, nil
-	}
-	if days, rest, ok := strings.Cut(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		more := time.Duration(0)
-		if err == nil && rest != "" {
-			more, err = time.ParseDuration(rest)
-		}
-		if err == nil {
-			return time.Duration(n)*24*time.Hour + more, nil
-		}
-	}
-	return 0, errors.New("write a time with its unit, such as 500ms, 3s, 5m, 2h or 1d")
-}
+	"github.com/tandemlog/tandem/pkg/units"
+)
 
 // ParseTime reads how long ago a time was, RFC 3339 or the first part of it, or milliseconds since 1970. A time without
 // a zone is in UTC. It reports whether the text is one of them.
 func ParseTime(text string, now time.Time) (time.Time, bool) {
-	if d, err := ParseDuration(text); err == nil && d >= 0 {
+	if d, err := units.ParseDuration(text); err == nil && d >= 0 {
 		return now.Add(-d), true
 	}
 	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 // The fields that the errors of Kind name.
@@ -89,7 +90,7 @@ func ParseLiteExpiry(field, text string) (string, error) {
 	if text == Never {
 		return "-1", nil
 	}
-	d, err := ParseDuration(text)
+	d, err := units.ParseDuration(text)
 	if err != nil || d < minLiteExpiry || d > rocketmq.MaxLiteExpiration || d%time.Minute != 0 {
 		return "", errdefs.Invalid(field, "cannot be %.64q", text).
 			WithRemedy("write `never`, or whole minutes with their unit from `15m` to `30d`, such as `2h`")

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/units"
 )
 
 // The retentions that are no times.
@@ -26,7 +27,7 @@ func ParseRetention(field, text string) (string, error) {
 	case forever:
 		return strconv.FormatInt(math.MaxInt64, 10), nil
 	}
-	d, err := ParseDuration(text)
+	d, err := units.ParseDuration(text)
 	if err != nil || d < time.Hour || d%time.Hour != 0 {
 		return "", errdefs.Invalid(field, "cannot be %.64q", text).
 			WithRemedy("write whole hours or days with their unit, such as `36h` or `365d`, or `forever`, or `default`")

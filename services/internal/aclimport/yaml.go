@@ -10,10 +10,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 const (
@@ -49,6 +48,9 @@ type reader struct {
 	errs    []error
 	anchors map[string]*value
 	values  int
+	text    string // of the file
+
+	ignoresUnknownKeys bool
 }
 
 func (r *reader) fail(line int, remedy, format string, args ...any) {
@@ -56,12 +58,6 @@ func (r *reader) fail(line int, remedy, format string, args ...any) {
 		what := fmt.Sprintf(format, args...)
 		r.errs = append(r.errs, ErrFile.WithMsg("%s:%d: %s", r.name, line, what).WithRemedy("%s", remedy))
 	}
-}
-
-// Text returns a file as UTF-8 without a byte order mark, and with line feeds.
-func Text(data []byte) string {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // what is no UTF-16 becomes U+FFFD
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text))
 }
 
 var trailingBlanks = regexp.MustCompile(`(?m)[ \t]+$`)
@@ -79,7 +75,12 @@ func (r *reader) parse(data []byte) (root *value) {
 			r.fail(1, remedy, "the file is not valid YAML")
 		}
 	}()
-	file, err := parser.ParseBytes([]byte(trailingBlanks.ReplaceAllString(Text(data), "")), 0)
+	var err error
+	if r.text, err = textfile.Decode(data); err != nil {
+		r.errs = append(r.errs, ErrFile.WithMsg("%s:1: the file cannot be read", r.name).Wrap(err))
+		return nil
+	}
+	file, err := parser.ParseBytes([]byte(trailingBlanks.ReplaceAllString(r.text, "")), 0)
 	if err != nil { // its text quotes the lines around, secrets too
 		line := 1
 		if at := yaml.Error(nil); errors.As(err, &at) && at.GetToken() != nil {
@@ -173,6 +174,7 @@ func (r *reader) fields(v *value, what string, keys ...string) map[string]*value
 			}
 		}
 		switch {
+		case known == "" && r.ignoresUnknownKeys:
 		case known == "": // it is not quoted: a line that lacks a space would show its secret
 			r.fail(key.line, remedy, "the key is unknown")
 		case found[known] != nil:
@@ -207,7 +209,8 @@ var (
 	decimal = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
 	// notText are the plain scalars that YAML 1.1, which RocketMQ reads, takes for numbers, dates and booleans.
 	notText = regexp.MustCompile(`^([-+]?(0x[0-9a-fA-F_]+|0b[01_]+|[0-9][0-9_]*(:[0-5]?[0-9])+|` +
-		`([0-9][0-9_]*\.?[0-9_]*|\.[0-9][0-9_]*)([eE][-+]?[0-9]+)?)|[0-9]{4}-[0-9]{2}-[0-9]{2}|(?i:yes|no|on|off))$`)
+		`([0-9][0-9_]*\.?[0-9_]*|\.[0-9][0-9_]*)([eE][-+]?[0-9]+)?)|[0-9]{4}-[0-9]{2}-[0-9]{2}|(?i:yes|no|on|off)|` +
+		`True|TRUE|False|FALSE|[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN))$`)
 )
 
 // changedByYAML reports whether RocketMQ gets another text than the one that is written.

@@ -2,8 +2,6 @@ package aclimport
 
 import (
 	"errors"
-	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -12,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/textfile"
 )
 
 // traceTopic takes the message traces of classic clients.
@@ -42,46 +41,54 @@ func ReadPlain(name string, data []byte, asWritten bool) (*Accounts, error) {
 			f.fail(root.line, "name a file that has `accounts:` with at least one accessKey", "the file has no accounts")
 		}
 	}
-	f.reportInvisible(data)
+	f.reportInvisible()
 	if len(f.errs) > 0 {
 		return nil, errors.Join(f.errs...)
 	}
 	return &f.Accounts, nil
 }
 
-// ReadCredentials reads accessKey and secretKey from a file such as RocketMQ's tools.yml.
-func ReadCredentials(name string, data []byte) (c remoting.Credentials, _ error) {
-	f := &plainFile{reader: reader{name: name}}
+// ReadCredentials reads accessKey and secretKey from a file such as RocketMQ's tools.yml. Like RocketMQ, it ignores
+// other keys. A value that may have two readings needs quotes.
+func ReadCredentials(name string, data []byte) (remoting.Credentials, error) {
+	f := &plainFile{reader: reader{name: name, ignoresUnknownKeys: true}, asWritten: true}
+	var c remoting.Credentials
 	if root := f.parse(data); root != nil {
-		if top := f.fields(root, "a tools.yml", "accessKey", "secretKey", "securityToken"); top != nil {
-			c.AccessKey, c.SecretKey = f.word(top, "accessKey", root.line), f.word(top, "secretKey", root.line)
+		if top := f.fields(root, "a tools.yml", "accessKey", "secretKey"); top != nil {
+			c.AccessKey, c.SecretKey = f.credential(top, "accessKey", root.line), f.credential(top, "secretKey", root.line)
 		}
 	}
-	f.reportInvisible(data)
-	return c, errors.Join(f.errs...)
+	if f.reportInvisible(); len(f.errs) > 0 {
+		return remoting.Credentials{}, errors.Join(f.errs...)
+	}
+	return c, nil
 }
 
-// invisible matches a line up to a character that looks like a space, or like nothing. Comments may have them.
-var invisible = regexp.MustCompile(`^[^#]*?([^\P{Zs} ]|\p{Cf})`)
+// credential is word for a tools.yml, whose readers show no notes and cannot be told to take a value as written.
+func (f *plainFile) credential(fields map[string]*value, key string, line int) string {
+	const remedy = "write the value that the broker knows in quotes"
+	text := f.word(fields, key, line)
+	switch found, _, name := textfile.FindInvisible(strings.ReplaceAll(text, "#", "")); {
+	case text == "":
+	case fields[key].changedByYAML():
+		f.fail(fields[key].line, remedy, changedText, key)
+	case found > 0 && !fields[key].quoted:
+		f.fail(fields[key].line, remedy, "%s has %s", key, name)
+	}
+	return text
+}
 
-// reportInvisible names the first such character: as an error where the file has others, which it may explain.
-func (f *plainFile) reportInvisible(data []byte) {
-	for i, line := range strings.Split(Text(data), "\n") {
-		found := invisible.FindStringSubmatch(line)
-		if found == nil {
-			continue
-		}
-		what := fmt.Sprintf("an invisible character (%U)", []rune(found[1])[0])
-		if found[1] == "\u00a0" {
-			what = "a no-break space (U+00A0)"
-		}
-		if len(f.errs) == 0 {
-			f.notef("line %d has %s, which is taken as part of its value", i+1, what)
-			return
-		}
-		e := ErrFile.WithMsg("%s:%d: the line has %s", f.name, i+1, what).WithRemedy("remove it, or type a plain space")
+const changedText = "RocketMQ reads this %s as a number, a date or a boolean, which changes its text"
+
+// reportInvisible names the first invisible character: as an error where the file has others, which it may explain.
+func (f *plainFile) reportInvisible() {
+	switch line, _, name := textfile.FindInvisible(f.text); {
+	case line == 0:
+	case len(f.errs) == 0:
+		f.notef("line %d has %s, which is taken as part of its value", line, name)
+	default:
+		e := ErrFile.WithMsg("%s:%d: the line has %s", f.name, line, name).WithRemedy("remove it, or type a plain space")
 		f.errs = slices.Insert(f.errs, 0, error(e))
-		return
 	}
 }
 
@@ -107,7 +114,7 @@ func (f *plainFile) word(fields map[string]*value, key string, line int) string 
 			"%s has a control character, or bytes that are not UTF-8", key)
 	case v.changedByYAML() && !f.asWritten:
 		f.fail(v.line, "write the value that the applications use in quotes, or import with --as-written",
-			"RocketMQ reads this %s as a number, a date or a boolean, which changes its text", key)
+			changedText, key)
 	default:
 		return v.text
 	}
