@@ -3,6 +3,7 @@ package clienttest
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -152,28 +153,76 @@ func (s *Storage) CheckTransactions(
 	if req.GetProducerGroup() == "" {
 		return errdefs.Invalid("producer_group", "is empty")
 	}
-	for checks := []*storagev1.CheckTransactionsResponse{{}}; ; checks = nil {
+	if err := s.checkWritable(); err != nil {
+		return err
+	}
+	if err := stream.Send(&storagev1.CheckTransactionsResponse{}); err != nil {
+		return err
+	}
+	return s.sendChecks(stream.Context(),
+		func(group string) (string, bool) { return "", group == req.GetProducerGroup() },
+		func(check *storagev1.RelayChecksResponse) error { return stream.Send(check.GetCheck()) })
+}
+
+// RelayChecks implements DeliveryService. A check goes to any live producer of its group.
+func (s *Storage) RelayChecks(stream storagev1.DeliveryService_RelayChecksServer) error {
+	live := map[string][]string{} // s.mu guards it
+	go func() {                   // It ends with the stream.
+		for req, err := stream.Recv(); err == nil; req, err = stream.Recv() {
+			s.mu.Lock()
+			if p := req.GetLive(); p != nil {
+				live[p.GetId()] = p.GetGroups()
+			}
+			delete(live, req.GetGone())
+			s.wake()
+			s.mu.Unlock()
+		}
+	}()
+	return s.sendChecks(stream.Context(), func(group string) (string, bool) {
+		for id, groups := range live {
+			if slices.Contains(groups, group) {
+				return id, true
+			}
+		}
+		return "", false
+	}, stream.Send)
+}
+
+func (s *Storage) checkWritable() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.writable()
+}
+
+// sendChecks sends each due check for whose group producerOf, which runs with the lock, finds a producer.
+func (s *Storage) sendChecks(
+	ctx context.Context, producerOf func(group string) (id string, found bool),
+	send func(*storagev1.RelayChecksResponse) error,
+) error {
+	for {
+		var checks []*storagev1.RelayChecksResponse
 		s.mu.Lock()
 		changed, err := s.changed, s.writable()
 		for _, w := range s.waiters {
-			if err == nil && w.asked && w.message.GetProperties()["PGROUP"] == req.GetProducerGroup() {
+			if id, found := producerOf(w.message.GetProperties()["PGROUP"]); err == nil && w.asked && found {
 				w.asked, w.checks = false, w.checks+1
-				checks = append(checks, &storagev1.CheckTransactionsResponse{
+				check := &storagev1.CheckTransactionsResponse{
 					TransactionId: w.id, Message: &storagev1.StoredMessage{Message: w.message}, Check: w.checks,
-				})
+				}
+				checks = append(checks, &storagev1.RelayChecksResponse{ProducerId: id, Check: check})
 			}
 		}
 		s.mu.Unlock()
 		for i := 0; i < len(checks) && err == nil; i++ {
-			err = stream.Send(checks[i])
+			err = send(checks[i])
 		}
 		if err != nil {
 			return err
 		}
 		select {
 		case <-changed:
-		case <-stream.Context().Done():
-			return stream.Context().Err()
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }

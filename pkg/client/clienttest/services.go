@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
@@ -273,6 +274,18 @@ func (s *Storage) answer() *storagev1.StatusResponse {
 		s.status(st)
 	}
 	return st
+}
+
+// Describe implements DiscoveryService with what the status says. A witness does not have this service.
+func (s *Storage) Describe(ctx context.Context, req *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
+	st := s.answer()
+	if st.GetRole() == storagev1.Role_ROLE_WITNESS {
+		return s.UnimplementedDiscoveryServiceServer.Describe(ctx, req)
+	}
+	return &clusterv1.DescribeResponse{Kind: clusterv1.NodeKind_NODE_KIND_STORAGE, Node: &clusterv1.Node{
+		Cluster: st.GetCluster(), BrokerName: st.GetBrokerName(), NodeId: st.GetNodeId(),
+		Beside: st.GetConfigSync().GetAddress(), Master: st.GetOpen() && st.GetRole() != storagev1.Role_ROLE_SLAVE,
+	}}, nil
 }
 
 // Status implements StorageAdminService.

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/fake"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -38,6 +39,7 @@ type Storage struct {
 	storagev1.UnimplementedMessageServiceServer
 	storagev1.UnimplementedStorageAdminServiceServer
 	storagev1.UnimplementedDeliveryServiceServer
+	clusterv1.UnimplementedDiscoveryServiceServer
 
 	tb     testing.TB
 	server *fake.Server
@@ -92,7 +94,7 @@ func (s *Storage) Restart() {
 		s.tb.Fatal(err)
 	}
 	s.server.Serve(ln, nil, s, &storagev1.MessageService_ServiceDesc, &storagev1.StorageAdminService_ServiceDesc,
-		&storagev1.DeliveryService_ServiceDesc)
+		&storagev1.DeliveryService_ServiceDesc, &clusterv1.DiscoveryService_ServiceDesc)
 }
 
 // Stop breaks all connections and closes the port.

@@ -87,7 +87,7 @@ func table() map[string]string {
 		"pkg/rights":                            "rocketmq textfile",
 		"pkg/client/clienttest":                 "packedbatch client client/internal/fake grpcx gen rocketmq/record",
 		"pkg/client/internal/fake":              "grpcx",
-		"pkg/client/clienttest/configtest":      "client/clienttest client/internal/fake grpcx gen",
+		"pkg/client/clienttest/configtest":      "client/clienttest client/internal/fake grpcx gen rocketmq",
 		"services/internal/process/programtest": "service/servicetest",
 		"pkg/testkit":                           anything,
 		"pkg/testkit/tcplink":                   "backoff watermark",

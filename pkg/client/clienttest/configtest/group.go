@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/client/internal/fake"
@@ -64,6 +65,7 @@ type Node struct {
 	configsyncv1.UnimplementedOffsetServiceServer
 	configsyncv1.UnimplementedConfigAdminServiceServer
 	configsyncv1.UnimplementedCoordinatorServiceServer
+	clusterv1.UnimplementedDiscoveryServiceServer
 
 	tb     testing.TB
 	group  *Group
@@ -178,7 +180,7 @@ func (n *Node) Restart() {
 	n.server.Serve(ln, []grpc.UnaryServerInterceptor{n.unary}, n,
 		&configsyncv1.TopicService_ServiceDesc, &configsyncv1.SubscriptionGroupService_ServiceDesc,
 		&configsyncv1.OffsetService_ServiceDesc, &configsyncv1.ConfigAdminService_ServiceDesc,
-		&configsyncv1.CoordinatorService_ServiceDesc)
+		&configsyncv1.CoordinatorService_ServiceDesc, &clusterv1.DiscoveryService_ServiceDesc)
 }
 
 // Stop breaks all connections and closes the port.

@@ -10,6 +10,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // Commit implements OffsetService.
@@ -91,6 +92,32 @@ func (n *Node) Query(_ context.Context, req *configsyncv1.QueryRequest) (*config
 	}
 	slices.SortFunc(resp.GetOffsets(), func(a, b *configsyncv1.QueryOffset) int { return cmp.Compare(a.GetQueueId(), b.GetQueueId()) })
 	return resp, nil
+}
+
+// QueryBatch implements OffsetService.
+func (n *Node) QueryBatch(
+	ctx context.Context, req *configsyncv1.QueryBatchRequest,
+) (*configsyncv1.QueryBatchResponse, error) {
+	resp := &configsyncv1.QueryBatchResponse{}
+	for _, query := range req.GetQueries() {
+		result, err := n.Query(ctx, query)
+		if err != nil {
+			return nil, err
+		}
+		resp.Results = append(resp.Results, result)
+	}
+	return resp, nil
+}
+
+// dropBacklog moves all consumer groups to the ends of a topic's queues, and of its retry topics. It needs the lock.
+func (g *Group) dropBacklog(topic string) {
+	for k, o := range g.offsets {
+		retries := rocketmq.RetryPrefix + k.Group
+		if slices.Contains([]string{topic, retries + "_" + topic, retries + "+" + topic}, k.Topic) {
+			end := max(o.GetOffset(), g.ends[Key{Topic: k.Topic, Queue: k.Queue}])
+			g.offsets[k] = &configsyncv1.QueryOffset{QueueId: k.Queue, Offset: end, ResetEpoch: o.GetResetEpoch() + 1}
+		}
+	}
 }
 
 // Reset implements OffsetService: a time is the middle of a queue, whatever it is.

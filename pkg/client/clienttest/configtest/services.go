@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -143,7 +144,11 @@ func (n *Node) UpdateTopic(_ context.Context, req *configsyncv1.UpdateTopicReque
 // DeleteTopic implements TopicService.
 func (n *Node) DeleteTopic(_ context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
 	return changing(n, func(g *Group) (*configsyncv1.DeleteTopicResponse, error) {
-		return &configsyncv1.DeleteTopicResponse{}, remove(g.topics, req.GetName(), req.GetIfEtag())
+		err := remove(g.topics, req.GetName(), req.GetIfEtag())
+		if err == nil && req.GetDropBacklog() {
+			g.dropBacklog(req.GetName())
+		}
+		return &configsyncv1.DeleteTopicResponse{BacklogDropped: req.GetDropBacklog()}, err
 	})
 }
 
@@ -206,6 +211,15 @@ func (n *Node) ListSubscriptionGroups(_ context.Context, req *configsyncv1.ListS
 	defer n.group.mu.Unlock()
 	ss, next := list(n.group.groups, req.GetPrefix(), req.GetPageToken(), req.GetPageSize())
 	return &configsyncv1.ListSubscriptionGroupsResponse{Groups: ss, NextPageToken: next}, nil
+}
+
+// Describe implements DiscoveryService with what the status says.
+func (n *Node) Describe(ctx context.Context, _ *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
+	st, err := n.Status(ctx, nil)
+	return &clusterv1.DescribeResponse{Kind: clusterv1.NodeKind_NODE_KIND_CONFIG_SYNC, Node: &clusterv1.Node{
+		Cluster: st.GetCluster(), BrokerName: st.GetBrokerName(), NodeId: st.GetNodeId(),
+		Beside: st.GetStorageAddress(), Master: st.GetOpen(),
+	}}, err
 }
 
 // Status implements ConfigAdminService.
