@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -14,7 +13,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
@@ -98,18 +96,6 @@ func TestAnOperatorsChangesNeedAPeer(t *testing.T) {
 			t.Errorf("%s with the peer: %v", name, err)
 		}
 	}
-}
-
-func TestAProxyOfRelease5WaitsForNoPeer(t *testing.T) {
-	t.Parallel()
-	nodes, _, _ := startConfirming(t)
-	nodes[1].halt()
-	proxies := clusterv1.NewProxyRegistryServiceClient(servicetest.Dial(t, nodes[0].cfg.Listen))
-	if _, err := proxies.Announce(t.Context(), &clusterv1.AnnounceRequest{Proxy: &clusterv1.Proxy{Listen: ":8081"}}); err != nil {
-		t.Fatal(err)
-	}
-	nodes[0].create("orders")
-	nodes[0].createGroups("billing")
 }
 
 func TestAClientCompletesItsChangeAtTheNextMaster(t *testing.T) {

@@ -327,7 +327,7 @@ func TestTheNextCoordinatorHasTheLastState(t *testing.T) {
 		s.ack(d)
 		if i == 1 {
 			until(t, "a slave that copies snapshots", func(context.Context) (bool, string) {
-				a, b := s.snapshot(1, 2), s.snapshot(2, 2)
+				a, b := s.snapshot(1), s.snapshot(2)
 				return bytes.Equal(a, b), fmt.Sprintf("%x, %x", a, b)
 			})
 			s.nodes[1].halt()
@@ -341,10 +341,10 @@ func TestTheNextCoordinatorHasTheLastState(t *testing.T) {
 }
 
 // snapshot returns that of a node as a peer gets it.
-func (s *sharing) snapshot(node int, format int32) []byte {
+func (s *sharing) snapshot(node int) []byte {
 	n := s.nodes[node]
 	stream, err := configsyncv1.NewCoordinatorServiceClient(n.conn).FetchSnapshot(s.t.Context(),
-		&configsyncv1.FetchSnapshotRequest{Cluster: n.cfg.BrokerClusterName, BrokerName: n.cfg.BrokerName, Format: format})
+		&configsyncv1.FetchSnapshotRequest{Cluster: n.cfg.BrokerClusterName, BrokerName: n.cfg.BrokerName})
 	s.is(err, nil)
 	resp, _ := stream.Recv() // it has one piece, or none
 	return resp.GetPiece()
@@ -359,12 +359,9 @@ func TestAClientRepeatsWhatACrashHasLost(t *testing.T) {
 	s.receive(inOrder)
 	var old []byte
 	until(t, "a snapshot", func(context.Context) (bool, string) {
-		old = s.snapshot(0, 2)
+		old = s.snapshot(0)
 		return old != nil, ""
 	})
-	if forOlder := s.snapshot(0, 0); !bytes.HasPrefix(forOlder, []byte("TDIF\x01")) {
-		t.Errorf("a peer of release 2 gets %x", forOlder)
-	}
 	s.storages[0].add(plain(6)...)
 	until(t, "the messages", func(ctx context.Context) (bool, string) {
 		d, err := s.Describe(ctx, "G")

@@ -38,7 +38,7 @@ type fakeStorage struct {
 	queues  map[string]queueEnds // by topic/queue
 	changed chan struct{}
 	lists   int // ListQueues calls
-	// retries answers ListRetries; nil: the storage is of version 0.3.0.
+	// retries answers ListRetries; if it is nil, no retry waits.
 	retries func() (*storagev1.ListRetriesResponse, error)
 
 	// note answers NoteTables. If it is nil, the storage confirms no tables.
@@ -196,11 +196,11 @@ func (f *fakeStorage) ListQueues(_ context.Context, req *storagev1.ListQueuesReq
 	return resp, nil
 }
 
-func (f *fakeStorage) ListRetries(ctx context.Context, req *storagev1.ListRetriesRequest) (*storagev1.ListRetriesResponse, error) {
+func (f *fakeStorage) ListRetries(context.Context, *storagev1.ListRetriesRequest) (*storagev1.ListRetriesResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.retries == nil {
-		return f.UnimplementedDeliveryServiceServer.ListRetries(ctx, req)
+		return &storagev1.ListRetriesResponse{}, nil
 	}
 	return f.retries()
 }

@@ -102,7 +102,7 @@ func TestRetriesOfClassicConsumersAreLag(t *testing.T) {
 	all := func(size int32) []string {
 		return m.lags(&configsyncv1.ListLagRequest{TopicPrefix: "%", IncludeUncommitted: true, PageSize: size})
 	}
-	m.expect("with a storage of release 3", all(0), queued...)
+	m.expect("without waiting retries", all(0), queued...)
 
 	answer(&storagev1.ListRetriesResponse{Groups: []*storagev1.GroupRetries{
 		{Group: "new", Messages: 20}, {Group: "old", Messages: 7},

@@ -40,7 +40,6 @@ func TestARetentionThatCannotBeKeptIsRefused(t *testing.T) {
 		{short, archive, "rmq_sys_own", "8760", "of the system"},
 		{age(0), nil, "new", "1000", ""},
 		{nil, nil, "new", "2000", ""},
-		{&storagev1.RetentionStatus{}, nil, "new", "1", "version 0.4.0"},
 	} {
 		st.keeps(step.retention, step.archive)
 		topic := &configsyncv1.Topic{

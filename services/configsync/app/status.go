@@ -89,8 +89,8 @@ func (a *app) describe() *clusterv1.Node {
 	return &clusterv1.Node{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
 		Address: c.Advertise, Peers: a.shownPeers(), Beside: c.Storage.Address, Master: a.role.State().Writable,
-		LogId: a.logID.Get(), StartedAt: timestamppb.New(a.env.Machine.Started), KnowsLiteTopics: true,
-		Drill: c.Drill,
+		LogId: a.logID.Get(), StartedAt: timestamppb.New(a.env.Machine.Started), Drill: c.Drill,
+		KnowsLiteTopics: true, // Version 0.9.0 reads it.
 	}
 }
 

@@ -8,9 +8,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
 )
 
@@ -35,18 +33,10 @@ func TestAPairLeavesTheAcksOfCopiesToItsStorage(t *testing.T) {
 	failed := s.receive(coordinator.Request{}, 0, 1).Messages
 	s.is(s.DeadLetter(ctx, "G", "T", failed[0].Handle), coordinator.ErrCopyNotConfirmed)
 
-	// A client of version 0.3.0 would ask for a slave, and leave one more copy in the log with each try.
 	f.bePair(0, true)
-	released := configsyncv1.NewCoordinatorServiceClient(servicetest.Dial(t, s.nodes[0].cfg.Listen))
-	ask := &configsyncv1.PrepareCopyRequest{Handle: failed[1].Handle}
-	_, err := released.PrepareCopy(ctx, ask)
-	s.is(grpcx.FromStatus(err), coordinator.ErrCopyNotConfirmed)
 	s.is(s.DeadLetter(ctx, "G", "T", failed[0].Handle), nil)
 
 	f.bePair(1, false)
-	if to, err := released.PrepareCopy(ctx, ask); err != nil || to.GetAcks() != 1 {
-		t.Errorf("a client of release 3 gets %v, %v", to, err)
-	}
 	s.is(s.DeadLetter(ctx, "G", "T", failed[1].Handle), nil)
 	f.locked(func() {
 		if n := len(f.topics["%DLQ%G"]); n != 2 || f.acks != -1 {

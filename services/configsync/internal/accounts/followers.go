@@ -108,8 +108,8 @@ func (k *Service) FollowRights(
 		if err != nil {
 			return err
 		}
-		resp := &configsyncv1.FollowRightsResponse{Offer: offer, TakesRepeats: true}
-		if req.GetTakesRepeats() && len(offer.GetDocument()) == 0 && proto.Equal(offer, lastOffer) {
+		resp := &configsyncv1.FollowRightsResponse{Offer: offer, TakesRepeats: true} // Version 0.9.0 reads TakesRepeats.
+		if len(offer.GetDocument()) == 0 && proto.Equal(offer, lastOffer) {
 			resp.Offer = nil
 		}
 		if err := stream.Send(resp); err != nil {

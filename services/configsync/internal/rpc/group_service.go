@@ -35,7 +35,7 @@ func NewGroupService(t GroupTable, remove DeleteEntryFunc, r NodeRole) *GroupSer
 		requestFieldName: "group", tableKind: entry.Groups, aclResource: rights.Group, maskFields: groupFields,
 		newConfig: entry.NewGroup, role: r, tableSnapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Precondition) (table.Entry, error) {
-			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
+			// The mask "*" removes no forbidden topic, so that a caller who omits the field widens no right.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
 				len(topics) > 0 && (len(paths) == 0 || slices.Contains(paths, "*")) {
 				return t.PutGroupAndForbiddenTopics(ctx, c, topics, asked)

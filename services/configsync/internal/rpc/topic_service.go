@@ -135,7 +135,9 @@ func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.Delete
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.DeleteTopicResponse{TableVersion: s.tableVersion(), BacklogDropped: req.GetDropBacklog()}, nil
+	return &configsyncv1.DeleteTopicResponse{
+		TableVersion: s.tableVersion(), BacklogDropped: req.GetDropBacklog(), // Version 0.9.0 reads BacklogDropped.
+	}, nil
 }
 
 // GetTopic implements TopicService.

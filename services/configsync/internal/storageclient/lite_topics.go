@@ -54,7 +54,7 @@ func (q *Client) IdleLiteQueues(
 ) (idle []*storagev1.Queue, next string, _ error) {
 	resp, err := q.listQueues(ctx,
 		&storagev1.ListQueuesRequest{LiteParent: parent, StoredBefore: before, PageSize: size, PageToken: token})
-	if err != nil || resp.GetLiteCount() == 0 { // a storage of version 0.4.0 lists all its queues, and counts none
+	if err != nil {
 		return nil, "", grpcx.FromStatus(err)
 	}
 	return resp.GetQueues(), resp.GetNextPageToken(), nil

@@ -217,7 +217,7 @@ func (q *Client) ListBounds(ctx context.Context, topic string, below int64) (Bou
 	return q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
 }
 
-// ListQueueBounds is ListBounds for one queue of a topic. A storage of 0.7.0 also lists the topic's other queues.
+// ListQueueBounds is ListBounds for one queue of a topic.
 func (q *Client) ListQueueBounds(ctx context.Context, topic string, id int32, below int64) (BoundsByTopic, error) {
 	return q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, QueueId: &id, BelowOffset: below})
 }

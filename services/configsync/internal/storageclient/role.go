@@ -51,7 +51,7 @@ type Role struct {
 	LogHistory     epochs.History
 	ReadableOffset int64
 	FirstOffset    int64  // where the local log begins, bytes
-	LogID          uint64 // 0: the log has never had a message, or the storage is of version 0.3.0
+	LogID          uint64 // 0: the log has never had a message
 	// HowEpochBegan says how a master's epoch began. It is nil if that is unknown.
 	HowEpochBegan *storagev1.Succession
 	HasFailover   bool // The storage has automatic failover (ha.failover).

@@ -58,10 +58,10 @@ func (f *Follower) stream(ctx context.Context, conn *grpc.ClientConn, s *source,
 	var resp *configsyncv1.FollowRightsResponse
 	for err == nil {
 		report := f.Report()
-		req := &configsyncv1.FollowRightsRequest{Caller: report, TakesRepeats: true}
+		req := &configsyncv1.FollowRightsRequest{Caller: report, TakesRepeats: true} // Version 0.9.0 reads TakesRepeats.
 		if report.GetStatus().GetDenials() != lastReport.GetStatus().GetDenials() {
 			report.Denials = f.Denials()
-		} else if resp.GetTakesRepeats() && proto.Equal(report, lastReport) {
+		} else if proto.Equal(report, lastReport) {
 			req.Caller = nil
 		}
 		if f.o.Role != nil { // after the version: a new leader that was promised its epoch before has not seen that one

@@ -238,7 +238,7 @@ func (ps *Registry) ConnectedProxies() map[uint64]bool {
 	defer ps.mu.Unlock()
 	all := map[uint64]bool{}
 	for r := range ps.proxyStreams {
-		all[r.proxyID] = r.proxyID != 0
+		all[r.proxyID] = true
 	}
 	return all
 }

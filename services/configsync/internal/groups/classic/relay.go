@@ -99,9 +99,6 @@ func (ps *Registry) handleRequest(s *CoordinatorSession, r *proxyStream, req *co
 		}
 		ps.forwardClientNote(r, note)
 	case report != nil:
-		if len(report.GetTopics()) == 0 {
-			report.Topics = subscribedTopics(report.GetPullers())
-		}
 		if err := checkReport(report); err != nil {
 			return err
 		}

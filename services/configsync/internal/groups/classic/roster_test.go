@@ -177,7 +177,7 @@ func TestSameProcess(t *testing.T) {
 		"a second start":         {old, &connectionHeartbeats{Proxy: 2, Version: 20, FirstRequest: 5}, false},
 		"at one proxy":           {old, &connectionHeartbeats{Proxy: 1, Version: 20, FirstRequest: 51}, false},
 		"both send heartbeats":   {old, &connectionHeartbeats{Proxy: 2, Version: 5, LastRequest: -1, Outdated: true}, false},
-		"at release 5":           {old, nil, false},
+		"without heartbeats":     {old, nil, false},
 		"the counter wraps": {
 			&connectionHeartbeats{Proxy: 1, LastRequest: math.MaxInt32}, &connectionHeartbeats{Version: 1, FirstRequest: math.MinInt32}, true,
 		},

@@ -284,7 +284,7 @@ func (am *actingMaster) saveStartOffsets(ctx context.Context, cs []table.Commit)
 	return am.commit(ctx, cs, true)
 }
 
-func (*actingMaster) prepareRetryOrDLQ(context.Context, string, bool) (*configsyncv1.PrepareCopyResponse, error) {
+func (*actingMaster) prepareRetryOrDLQ(context.Context, string) (*configsyncv1.PrepareCopyResponse, error) {
 	return nil, errNoSlaves.WithMsg("the broker group has no master to store a copy").
 		WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
 }

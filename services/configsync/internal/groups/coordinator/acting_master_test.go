@@ -25,7 +25,7 @@ func (r *rig) loseMaster(snapshot []byte) {
 	r.check(errors.Is(err, errStartingOrStopping), "the first call: %v", err)
 	synctest.Wait()
 	_, err = r.c.servingSession(r.t.Context())
-	r.check(errors.Is(err, errSlave), "a caller of release 3 is served: %v", err)
+	r.check(errors.Is(err, errSlave), "a caller that has chosen no acting master is served: %v", err)
 }
 
 // succeedWithAll stops the coordinator, which reads the succession. The next master has the whole log.
@@ -51,7 +51,7 @@ func TestAStandInSharesMessages(t *testing.T) {
 		r.settle(later, time.Second, got[1])
 		r.expect(&request{Ordered: true})
 		r.check(!r.locks("a"), "a stand-in gives a lock")
-		_, err := r.c.PrepareCopy(r.ctx(), &configsyncv1.PrepareCopyRequest{Handle: got[1].handle, MayConfirm: true})
+		_, err := r.c.PrepareCopy(r.ctx(), &configsyncv1.PrepareCopyRequest{Handle: got[1].handle})
 		r.check(errors.Is(err, errNoSlaves), "a dead letter: %v", err)
 		pass(saveInterval)
 		r.check(r.offset("G") == 3 && r.describe().GetStandIn().GetSince() != nil, "offset %d", r.offset("G"))

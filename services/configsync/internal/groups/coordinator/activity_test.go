@@ -10,7 +10,6 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
-	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -34,7 +33,7 @@ func TestTheLossOfAnIdleGroupNeedsNoEntry(t *testing.T) {
 		r.commit(2)
 		r.retain(5)
 		r.expectRemoved(3, 0)
-		r.c.ObserveSelfCommit("G") // A group in use has an entry, as each group has in version 0.8.0.
+		r.c.ObserveSelfCommit("G") // A group in use has an entry.
 		r.expectRemoved(3, 1)
 		pass(groupmeta.InUseFor + 2*time.Second)
 		r.retain(8)
@@ -136,9 +135,9 @@ func TestIdleTimesOutlastTheirCoordinator(t *testing.T) {
 
 func TestIdleTimesBeginAnewAfterAnUnobservedTime(t *testing.T) {
 	for name, lead := range map[string]func(r *rig){
-		"an older version has led": func(r *rig) {
+		"the snapshot has format 3": func(r *rig) {
 			r.stop()
-			r.restart(r.c.snapshotFile.Latest().BytesInFormat(snapshot.Format-1), 10)
+			r.restart(r.decodeHex("5444494603c0ffa1ad8d37c0ffa1ad8d3701020065afefc6df99f0e5e634000100000000000000279ce4b9"), 10)
 		},
 		"a silent peer may have led": func(r *rig) {
 			r.silent = []string{"peer"}

@@ -15,7 +15,6 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -130,7 +129,7 @@ func TestAMasterThatHungJoinsWhatItsStandInHasDone(t *testing.T) {
 		pass(time.Minute)
 		r.withPeer(standIns, func() {
 			req := &configsyncv1.FetchSnapshotRequest{
-				BrokerName: "b", Epoch: 1, Format: snapshot.Format, Wait: true, StoodIn: true,
+				BrokerName: "b", Epoch: 1, Wait: true, StoodIn: true,
 			}
 			r.must(r.c.FetchSnapshot(req, &noPieces{answer{ctx: r.ctx}}))
 		})
@@ -271,7 +270,7 @@ func TestAGroupThatAStandInDoesNotKnow(t *testing.T) {
 		r.loseMaster(r.lastSnapshot())
 		at = r.position(0, nil)
 		r.check(at.GetStartNeedsMaster(), "a puller at a slave that was away need not wait: %v", at)
-		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller at an older proxy skips: %v", at)
+		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller skips: %v", at)
 
 		r.commit(7)
 		r.check(!r.position(1, nil).GetStartNeedsMaster(), "a group that has started waits in its other queues")
@@ -283,7 +282,7 @@ func TestANodeWithoutASnapshotSendsNone(t *testing.T) {
 		r.stop()
 		r.slave = true
 		r.restart(nil)
-		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Version: -1, Format: snapshot.Format}
+		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Version: -1}
 		r.check(r.c.snapshotFile.Latest().Data == nil, "the node has a snapshot")
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()})) // this stream cannot send
 	})
@@ -297,7 +296,7 @@ func TestACoordinatorIsEstablishedWhenAPeerHasItsSnapshot(t *testing.T) {
 		r.check(!r.c.IsReadyForHandover(), "the coordinator is established although no peer has its snapshot")
 		own := r.c.snapshotFile.Latest()
 		req := &configsyncv1.FetchSnapshotRequest{
-			BrokerName: "b", Format: snapshot.Format, Epoch: own.Epoch(), Version: own.Version,
+			BrokerName: "b", Epoch: own.Epoch(), Version: own.Version,
 		}
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()}))
 		r.check(r.c.IsReadyForHandover(), "the coordinator is not established although a peer has its snapshot")

@@ -2,10 +2,9 @@ package coordinator
 
 import (
 	"bytes"
-	"cmp"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
-	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -25,12 +24,23 @@ func (r *rig) saveNow() *snapshot.Snapshot {
 	return r.c.snapshotFile.Latest()
 }
 
+// encodeAsBase encodes all of a subscription, and leaves it as it was. A lease reports its changes to the writer that
+// has last written it, so w must be the subscription's own writer.
+func encodeAsBase(x snapshot.Subscription, w *inflight.Writer, now int64) []byte {
+	defer func(before inflight.Writer) { *w = before }(*w)
+	*w, x.LastRetryLogEnd = inflight.Writer{Now: now}, 0
+	for i, q := range x.Queues {
+		x.Queues[i].Queue = new(*q.Queue)
+		x.Queues[i].MarkUnsaved()
+	}
+	return x.Append(nil, w)
+}
+
 // checkRebuilt compares the session with what the base and the changes in its file give.
 func (r *rig) checkRebuilt() {
 	r.t.Helper()
 	s, head := r.c.session.Load(), r.saveNow()
-	var live snapshot.State
-	live.Meta.Inherit(&s.groupMeta)
+	live := map[string][]byte{}
 	for _, g := range s.allGroups() {
 		g.mu.Lock() // else nothing orders these reads before the next sweep
 		defer g.mu.Unlock()
@@ -39,17 +49,17 @@ func (r *rig) checkRebuilt() {
 			for _, q := range sub.queues {
 				x.Queues = append(x.Queues, q.forSnapshot())
 			}
-			live.Subscriptions = append(live.Subscriptions, x)
+			live[x.Group+"/"+x.Topic] = encodeAsBase(x, sub.snapshotWriter, head.UptimeMs)
 		}
 	}
-	slices.SortFunc(live.Subscriptions, func(a, b snapshot.Subscription) int {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
-	})
 	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().
 		DecodeOnWriterClock(inflight.Reader{})
 	r.must(err)
-	got, want := rebuilt.EncodeOldFormat(head, 3), live.EncodeOldFormat(head, 3)
-	r.check(bytes.Equal(got, want), "the file gives\n%x, but the session has\n%x", got, want)
+	got := map[string][]byte{}
+	for _, x := range rebuilt.Subscriptions {
+		got[x.Group+"/"+x.Topic] = encodeAsBase(x, new(inflight.Writer), head.UptimeMs)
+	}
+	r.check(maps.EqualFunc(got, live, bytes.Equal), "the file gives\n%x, but the session has\n%x", got, live)
 	r.check(bytes.Equal(rebuilt.Meta.AppendChanges(nil, true), s.groupMeta.AppendChanges(nil, true)),
 		"the notes differ")
 }
@@ -108,7 +118,7 @@ type slaveCopy struct {
 func (c *slaveCopy) follow(r *rig, master *snapshot.Snapshot) {
 	own := c.file.Latest()
 	req := &configsyncv1.FetchSnapshotRequest{
-		Format: snapshot.Format, Size: int64(len(own.Data)), Checksum: own.Checksum(),
+		Size: int64(len(own.Data)), Checksum: own.Checksum(),
 	}
 	previous, data := new(snapshot.Snapshot), []byte(nil)
 	r.must(master.Send(req, func(resp *configsyncv1.FetchSnapshotResponse) error {

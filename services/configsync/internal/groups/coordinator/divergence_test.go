@@ -6,7 +6,6 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
@@ -61,7 +60,7 @@ func TestARivalThatRespondsLateMovesItsReadersBack(t *testing.T) {
 		pass(2 * position.MaxAbsence)
 		r.withPeer(rivals, func() {
 			follow := &configsyncv1.FetchSnapshotRequest{
-				BrokerName: "b", Format: snapshot.Format, Epoch: 2, Version: 1, Wait: true,
+				BrokerName: "b", Epoch: 2, Version: 1, Wait: true,
 			}
 			err := r.c.FetchSnapshot(follow, &noPieces{answer{ctx: r.ctx}})
 			r.check(errors.Is(err, errStartingOrStopping), "the rival may replace its snapshot before it was seen: %v", err)

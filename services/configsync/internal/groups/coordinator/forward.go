@@ -118,7 +118,7 @@ func (ld *leader) putRetryCopies(ctx context.Context, group string, copies []ret
 	if len(copies) == 0 {
 		return 0, nil
 	}
-	acks, err := ld.acksForRetryOrDLQ(ctx, true)
+	acks, err := ld.acksForRetryOrDLQ(ctx)
 	for i, c := range copies {
 		if err == nil && (i == 0 || c.GetTopic() != copies[i-1].GetTopic()) {
 			err = ld.prepareTargetTopic(ctx, group, c.GetTopic())

@@ -248,12 +248,11 @@ func (*leader) actingMasterFacts(context.Context, groupQueue) (*position.ActingM
 	return nil, nil
 }
 
-// prepareRetryOrDLQ creates the retry or dead-letter topic. Without enough slaves, it refuses unless mayConfirm is set.
-func (ld *leader) prepareRetryOrDLQ(
-	ctx context.Context, topic string, mayConfirm bool,
-) (*configsyncv1.PrepareCopyResponse, error) {
-	acks, err := ld.acksForRetryOrDLQ(ctx, mayConfirm)
-	confirm := errors.Is(err, errNoSlaves) && mayConfirm && ld.nextMasterHonorsHolds()
+// prepareRetryOrDLQ creates the retry or dead-letter topic. Without enough slaves, it refuses unless holds can protect
+// the copy.
+func (ld *leader) prepareRetryOrDLQ(ctx context.Context, topic string) (*configsyncv1.PrepareCopyResponse, error) {
+	acks, err := ld.acksForRetryOrDLQ(ctx)
+	confirm := errors.Is(err, errNoSlaves) && ld.nextMasterHonorsHolds()
 	if err == nil || confirm {
 		err = ld.ensureTopic(ctx, topic)
 	}
@@ -269,14 +268,13 @@ func (ld *leader) prepareRetryOrDLQ(
 // node may become master: its log could lack the copy while its snapshot has the message as finished.
 //
 // A pair with a witness can change between one and two replicas until the put, so only its storage knows what to wait
-// for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to 0.3.0
-// always name a number, and need the slave.
-func (ld *leader) acksForRetryOrDLQ(ctx context.Context, mayDefault bool) (int32, error) {
+// for. The result is then storageclient.DefaultAcks.
+func (ld *leader) acksForRetryOrDLQ(ctx context.Context) (int32, error) {
 	log, err := ld.opts.Storage.LogState(ctx)
 	if err != nil {
 		return 0, storageError(err)
 	}
-	if mayDefault && log.HasWitness && (log.ConfirmsAlone || log.InSyncSlaves > 0) {
+	if log.HasWitness && (log.ConfirmsAlone || log.InSyncSlaves > 0) {
 		return storageclient.DefaultAcks, nil
 	}
 	acks := log.RequiredAcks

@@ -77,8 +77,9 @@ func (c *Coordinator) lease(
 			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch,
 			Key:         s.receipts.issuers[s.epoch].SigningKey,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.leasedAt.Sub(began))),
-			Repeated: w.isRepeatCall, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
-			Lite: req.GetLite(), LostLiteTopics: w.lite.lostTopics,
+			Repeated: w.isRepeatCall, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
+			LostLiteTopics: w.lite.lostTopics,
+			KnowsTransit:   true, Lite: req.GetLite(), // Version 0.9.0 reads these two.
 		})
 	}
 	if err != nil {

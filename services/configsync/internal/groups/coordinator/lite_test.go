@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -408,22 +407,6 @@ func TestABatchOfALiteTopicThatTheSnapshotLacksIsNotHandedOutTwice(t *testing.T)
 		r.expectLite("two", "")
 		r.ack(held...)
 		r.expectLiteAfter(inflight.GracePeriod*time.Millisecond, "two", "a2")
-	})
-}
-
-func TestOlderReleasesGetASnapshotWithoutLiteTopics(t *testing.T) {
-	simulate(t, func(r *rig) {
-		r.bind()
-		r.subscribe("one", "a")
-		r.putLite("a", 1)
-		r.expectLite("one", "a0")
-		r.put("T", 0, 1)
-		r.expect(&request{Group: "plain"}, 0)
-		r.snapshot()
-		older, err := snapshot.Parse(r.c.snapshotFile.Latest().BytesInFormat(snapshot.InternalOffsetsFormat))
-		r.must(err)
-		st, err := older.Decode(1, 0, false)
-		r.check(err == nil && len(st.Subscriptions) == 1 && st.Subscriptions[0].Group == "plain", "%+v, %v", st, err)
 	})
 }
 

@@ -46,7 +46,7 @@ type sessionOwner interface {
 	// saveStartOffsets saves the first offsets of a group.
 	saveStartOffsets(ctx context.Context, cs []table.Commit) error
 	// prepareRetryOrDLQ says how a member stores a retry or a dead letter in a topic, or why it cannot.
-	prepareRetryOrDLQ(ctx context.Context, topic string, mayConfirm bool) (*configsyncv1.PrepareCopyResponse, error)
+	prepareRetryOrDLQ(ctx context.Context, topic string) (*configsyncv1.PrepareCopyResponse, error)
 
 	// prepareClassicRead makes the changes that come before a classic consumer reads or commits in a queue. A query has
 	// no position report.

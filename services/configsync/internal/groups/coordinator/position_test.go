@@ -2,9 +2,7 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"io"
-	"math"
 	"testing"
 	"time"
 
@@ -216,12 +214,6 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		r.setLog(func(l *storageclient.LogState) { l.ConfirmedOffset = 20 })
 		pass(2 * saveInterval)
 		r.check(r.offset(held) == entry.NoOffset && r.offset("G") == 8, "after the slave's return: %d", r.offset(held))
-
-		r.setLog(func(l *storageclient.LogState) { l.ConfirmedOffset = 10 })
-		older := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: 2, Epoch: math.MaxInt64}
-		r.must(r.c.FetchSnapshot(older, idleStream{ctx: r.ctx()}))
-		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
-		r.check(errors.Is(err, errNoSlaves), "with a slave of release 3, which knows no marks: %v", err)
 	})
 }
 

@@ -40,18 +40,16 @@ func (w *leaseCall) queuesByPriority() []*queue {
 }
 
 // prepareRetry is prepareRetryOrDLQ for the retry topic of a handle.
-func (s *session) prepareRetry(
-	ctx context.Context, r receipt.Receipt, mayConfirm bool,
-) (*configsyncv1.PrepareCopyResponse, error) {
+func (s *session) prepareRetry(ctx context.Context, r receipt.Receipt) (*configsyncv1.PrepareCopyResponse, error) {
 	name, origin := receipt.Retry.Topic(r.Group, r.Topic), s.opts.Tables.Snapshot(entry.Topics).Topic(r.Topic)
 	ld, leads := s.owner.(*leader)
 	if !leads || !hasPriorities(origin) {
-		return s.owner.prepareRetryOrDLQ(ctx, name, mayConfirm)
+		return s.owner.prepareRetryOrDLQ(ctx, name)
 	}
 	if err := ld.ensureQueues(ctx, name, max(origin.ReadQueues, 1)); err != nil {
 		return nil, err
 	}
-	resp, err := ld.prepareRetryOrDLQ(ctx, name, mayConfirm)
+	resp, err := ld.prepareRetryOrDLQ(ctx, name)
 	if err == nil {
 		resp.KeepsQueue = true
 	}

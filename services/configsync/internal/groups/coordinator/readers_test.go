@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"encoding/hex"
 	"testing"
 	"time"
 
@@ -105,13 +106,21 @@ func TestANewcomerWaitsForItsNameOnlyIfThatCanSendItFurtherBack(t *testing.T) {
 	})
 }
 
-func TestACopyForRelease4DoesNotReplaceItsOriginal(t *testing.T) {
+// decodeHex returns the bytes of a snapshot that the writer of an earlier format has encoded in the same scene.
+func (r *rig) decodeHex(text string) []byte {
+	data, err := hex.DecodeString(text)
+	r.must(err)
+	return data
+}
+
+func TestACopyInFormat3DoesNotReplaceItsOriginal(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 70)
 		r.verdict(stay, broadcasterAt("a", 70))
 		r.loseLogFrom(20, 100)
 		own := r.lastSnapshot()
-		r.masterReturns(own, r.c.snapshotFile.Latest().BytesInFormat(3))
+		r.masterReturns(own, r.decodeHex(
+			"5444494603d4bffdac8d37d0bffdac8d3702020065042866eccbb8a7cdbbc7c41500016628d0bffdac8d37b79102000000ed558743"))
 		r.rewinds(broadcasterAt("a", 70), 20)
 	})
 }

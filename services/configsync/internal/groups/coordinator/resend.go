@@ -35,7 +35,7 @@ func (ld resender) EnsureTopic(ctx context.Context, topic string) error {
 }
 
 func (ld resender) RequiredAcks(ctx context.Context) (int32, error) {
-	return ld.acksForRetryOrDLQ(ctx, true)
+	return ld.acksForRetryOrDLQ(ctx)
 }
 
 func (ld resender) Put(ctx context.Context, m *storagev1.Message, acks int32) error {

@@ -405,7 +405,7 @@ func (c *Coordinator) PrepareCopy(
 		return nil, errdefs.Invalid("handle", "the name of the topic %s would be too long for a record", topic).
 			WithRemedy("use a group with a shorter name")
 	case req.GetRetry():
-		return s.prepareRetry(ctx, r, req.GetMayConfirm())
+		return s.prepareRetry(ctx, r)
 	}
-	return s.owner.prepareRetryOrDLQ(ctx, topic, req.GetMayConfirm())
+	return s.owner.prepareRetryOrDLQ(ctx, topic)
 }

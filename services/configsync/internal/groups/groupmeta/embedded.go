@@ -8,18 +8,17 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// This file has the facts that a snapshot stores in fields which were made for something else, so that older releases
-// can still read it. No topic and no group has a name that begins with "#".
+// This file has the facts that a snapshot stores in fields which were made for something else. No topic and no group
+// has a name that begins with "#".
 const (
 	// These names take the place of a topic among the start times.
 	offsetsReadAtKey, restoredEndKey, restoredAsLatestKey = "#read", "#end", "#latest"
 	otherSiteLostAtKey, untimedPrefix                     = "#site", "#untimed "
 	// resetPrefix precedes the client id in the key of a followed reset. The reset's id is stored as the truncation id.
 	resetPrefix = "#reset "
-	// rangesPrefix begins the name of a pseudo lite group, which encodes the delivered ranges. Version 0.5.0 drops that
-	// group as it has no members. That is right, because version 0.5.0 would not keep the ranges up to date.
+	// rangesPrefix begins the name of a pseudo lite group, which encodes the delivered ranges.
 	rangesPrefix = "#"
-	// activitiesPrefix does the same for the activities, which 0.8.0 drops. No group's name begins with it either.
+	// activitiesPrefix does the same for the activities. No group's name begins with it either.
 	activitiesPrefix = "!"
 )
 

@@ -99,10 +99,13 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	}
 }
 
-// describe returns the queues in a format that leaves no trace in them.
+// describe returns the queues as a base has them. It encodes copies, as a writer leaves traces in what it writes.
 func describe(queues *[2]Queue, now int64) []byte {
-	w := Writer{Now: now, OldFormat: true}
-	return w.Append(w.Append(nil, &queues[0]), &queues[1])
+	w, copies := Writer{Now: now}, copyOf(queues)
+	for i := range copies {
+		copies[i].MarkUnsaved()
+	}
+	return w.Append(w.Append(nil, &copies[0]), &copies[1])
 }
 
 // TestChangesGiveTheState fails if a method changes an offset or a lease without a call of touch.
@@ -139,19 +142,26 @@ func TestChangesGiveTheState(t *testing.T) {
 	}
 }
 
-// finishedCopy returns what Finish would make of queues, which can then take further changes.
-func finishedCopy(queues *[2]Queue) *[2]Queue {
+// copyOf copies queues with their leases.
+func copyOf(queues *[2]Queue) *[2]Queue {
 	copies, leases := *queues, map[*Lease]*Lease{nil: nil}
-	r := Reader{queues: map[*Queue]bool{&copies[0]: true, &copies[1]: true}}
-	for q := range r.queues {
+	for i := range copies {
+		q := &copies[i]
 		q.openEntries = slices.Clone(q.openEntries)
-		for i, e := range q.openEntries {
+		for j, e := range q.openEntries {
 			if _, copied := leases[e.lease]; !copied {
 				leases[e.lease] = new(*e.lease)
 			}
-			q.openEntries[i].lease = leases[e.lease]
+			q.openEntries[j].lease = leases[e.lease]
 		}
 	}
-	r.Finish()
 	return &copies
+}
+
+// finishedCopy returns what Finish would make of queues, which can then take further changes.
+func finishedCopy(queues *[2]Queue) *[2]Queue {
+	copies := copyOf(queues)
+	r := Reader{queues: map[*Queue]bool{&copies[0]: true, &copies[1]: true}}
+	r.Finish()
+	return copies
 }

@@ -168,10 +168,9 @@ func TestASnapshotThatEndsEarlyIsRefused(t *testing.T) {
 
 func TestFormat1KeepsOpenOffsetsAndFailures(t *testing.T) {
 	r := newRig(t, 5, Lease{})
-	d := r.deliver(3, 0, 1, 2)
-	r.Postpone(r.now, 0, d, r.now+5)
-	r.Acknowledge(r.now, 1, d)
-	reader := &Reader{Reader: packed.NewReader((&Writer{Now: r.now}).AppendFormat1(nil, &r.Queue), false), Now: r.now}
+	// Delivery d has had the offsets 0 to 2. Offset 0 was postponed by 5 ms, and offset 1 was acknowledged.
+	const d, format1 = 1, "\x00\x03\x00\x02" + "\x00\x01\x05\x03\x01" + "\x01\x01\xb0\xea\x01\x01"
+	reader := &Reader{Reader: packed.NewReader([]byte(format1), false), Now: r.now}
 	q := reader.ReadFormat1()
 	want(t, reader.Err(), nil)
 	want(t, q.UnfinishedRanges(5), []UnfinishedRange{{0, 1, 1}, {2, 3, 1}, {3, 5, 0}})

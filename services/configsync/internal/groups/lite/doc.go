@@ -108,7 +108,7 @@
 // confirmed unsubscriptions (see [SnapshotOrigin]):
 //
 //   - After a restore or a forced change of the site, all members wait up to 30 s for their next list.
-//   - After the crash of a master of 0.5.0, or while most nodes are silent, a member that has lately given a lite
+//   - While most nodes are silent, or if version 0.5.0 has written the snapshot, a member that has lately given a lite
 //     topic up waits for its trusted copy or its next list.
 //
 // What this package does not do: it has no clock, lock or I/O, and knows no message or offset. All times are

@@ -86,8 +86,8 @@ func (m *Member) forgetLostTopic(name string) {
 	}
 }
 
-// TakeLostTopics returns the losses for the answer to one of the member's own calls. Each is returned once. A proxy of
-// version 0.5.0 has no watch, and learns of losses only in this way.
+// TakeLostTopics returns the losses for the answer to one of the member's own calls. Each is returned once. Only the
+// proxy that has the member's stream has a watch, so the other proxies learn of losses in this way.
 func (m *Member) TakeLostTopics() (names []string) {
 	names, m.unreportedLosses = m.unreportedLosses, nil
 	return names

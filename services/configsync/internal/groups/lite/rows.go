@@ -9,8 +9,7 @@ import (
 
 // Snapshots keep the subscriptions as a log of rows. ../snapshot/FORMAT.md has their bytes.
 
-// rowKind is the kind of a row. Each row also has a text. Version 0.5.0 reads all these kinds, and would reject a
-// snapshot with any further kind.
+// rowKind is the kind of a row. Each row also has a text. Version 0.9.0 rejects a snapshot with any further kind.
 type rowKind byte
 
 const (
@@ -32,8 +31,8 @@ func appendRow(b []byte, kind rowKind, text string) []byte {
 // AppendOpaqueRow appends a text that is not about lite topics. It must not be a valid name of a group.
 func AppendOpaqueRow(b []byte, text string) []byte { return appendRow(b, rowGroup, text) }
 
-// encodeTrustedCopy begins with a zero, which says that the member's unsubscriptions wait for a snapshot. Version 0.5.0
-// reads the same number, but never writes that zero.
+// encodeTrustedCopy begins with a zero, which says that the member's unsubscriptions wait for a snapshot. A snapshot
+// of version 0.5.0 lacks that zero.
 func encodeTrustedCopy(trusted uint64) string { return "0" + strconv.FormatUint(trusted, 16) }
 
 // changeLog is what has changed in a group since the last snapshot.

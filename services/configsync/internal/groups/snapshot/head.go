@@ -12,14 +12,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-func (s *Snapshot) appendHead(b []byte, format byte) []byte {
+func (s *Snapshot) appendHead(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, s.Version), s.TakenAt)
 	b = binary.AppendUvarint(b, uint64(len(s.Epochs)))
 	for _, e := range s.Epochs {
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, e.Epoch), e.Start), e.ID)
-	}
-	if format == 1 {
-		return b
 	}
 	b = binary.AppendUvarint(binary.AppendUvarint(b, s.LastDeliveryID), uint64(len(s.EmptyEpochIssuers)))
 	for _, epoch := range slices.Sorted(maps.Keys(s.EmptyEpochIssuers)) {
@@ -27,16 +24,10 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.SharedLogEnd), by.SigningKey)
 	}
 	b = append(b, byte(instrument.OneIf(s.IsFinal)))
-	if format == 2 {
-		return b
-	}
 	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.LastTruncation.ID),
 		s.LastTruncation.LogOffset), s.LastTruncation.Time)
 	if s.IsFinal {
 		b = s.Locks.append(b)
-	}
-	if format == 3 {
-		return b
 	}
 	return binary.AppendUvarint(appendTruncationChain(b, s.TruncationChain), uint64(s.UptimeMs))
 }
@@ -59,7 +50,7 @@ func readTruncationChain(r *packed.Reader) (chain position.TruncationChain) {
 // maxClock bounds the saved times of a session, so that nothing overflows.
 const maxClock = 1 << 50
 
-// readHead reads what appendHead wrote.
+// readHead reads what appendHead wrote, or the shorter head of an earlier format.
 func readHead(r *packed.Reader, format byte) *Snapshot {
 	s := &Snapshot{Version: r.Varint(), TakenAt: r.Varint(), UptimeMs: 1}
 	for range r.Count() {

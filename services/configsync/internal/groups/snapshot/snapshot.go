@@ -74,8 +74,8 @@ func (s *Snapshot) IsNewerThan(epoch, version int64) bool {
 	return s.Data != nil && cmp.Or(cmp.Compare(s.Epoch(), epoch), cmp.Compare(s.Version, version)) > 0
 }
 
-// Compare orders snapshots by how much they know of what leaders have done, and then by their age. A snapshot that was
-// converted for an older release knows less than its original.
+// Compare orders snapshots by how much they know of what leaders have done, and then by their age. A copy that was
+// saved in an earlier format knows less than its original.
 func (s *Snapshot) Compare(other *Snapshot) int {
 	return cmp.Or(cmp.Compare(s.Epoch(), other.Epoch()), cmp.Compare(s.Version, other.Version),
 		cmp.Compare(s.TakenAt, other.TakenAt), cmp.Compare(s.format(), other.format()))

@@ -48,18 +48,63 @@ func example(version int64) (base, changed *Snapshot) {
 	return base, changed
 }
 
-func TestFormatPage(t *testing.T) {
+// pageExamples returns the bytes in FORMAT.md: the base and the change of the example, and the base in the formats 3, 2
+// and 1, as the writers of these formats have encoded it.
+func pageExamples(t testing.TB) (examples [][]byte) {
+	t.Helper()
 	page, err := os.ReadFile("FORMAT.md")
-	rest := string(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range strings.Split(string(page), "```hex")[1:] {
+		text, _, _ := strings.Cut(block, "```")
+		data, err := hex.DecodeString(strings.Join(strings.Fields(text), ""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		examples = append(examples, data)
+	}
+	if len(examples) != Format+1 {
+		t.Fatalf("the page has %d examples", len(examples))
+	}
+	return examples
+}
+
+func TestFormatPage(t *testing.T) {
 	base, changed := example(5)
-	for _, data := range [][]byte{
-		base.Data, changed.Data[len(base.Data):], base.BytesInFormat(3), base.BytesInFormat(2), base.BytesInFormat(1),
-	} {
-		var text string
-		_, rest, _ = strings.Cut(rest, "```hex")
-		text, rest, _ = strings.Cut(rest, "```")
-		if err != nil || strings.Join(strings.Fields(text), "") != hex.EncodeToString(data) {
-			t.Errorf("the example is % x (%v)", data, err)
+	for i, data := range [][]byte{base.Data, changed.Data[len(base.Data):]} {
+		if !bytes.Equal(pageExamples(t)[i], data) {
+			t.Errorf("the example is % x", data)
+		}
+	}
+}
+
+func TestEarlierFormatsAreRead(t *testing.T) {
+	base, _ := example(5)
+	for i, data := range pageExamples(t)[2:] {
+		format := Format - 1 - i
+		s, err := Parse(data)
+		if err != nil || int(s.format()) != format {
+			t.Fatalf("format %d: %+v, %v", format, s, err)
+		}
+		if s.Version != base.Version || s.TakenAt != base.TakenAt || !slices.Equal(s.Epochs, base.Epochs) ||
+			format > 1 && s.LastDeliveryID != base.LastDeliveryID || format > 2 && s.LastTruncation != base.LastTruncation {
+			t.Errorf("format %d: the head is %+v", format, s)
+		}
+		st, err := s.Decode(1, s.TakenAt, false)
+		if err != nil || len(st.Subscriptions) != 1 || len(st.Subscriptions[0].Queues) != 1 {
+			t.Fatalf("format %d: %+v, %v", format, st, err)
+		}
+		x, q := st.Subscriptions[0], st.Subscriptions[0].Queues[0]
+		if x.Group != "G" || x.Topic != "T" || q.ID != 3 || q.FirstUnfinished() != 10 || q.OpenCount() != 2 ||
+			q.NextNew() != 13 || q.Progress(1, 10).DueIn != 5000 {
+			t.Errorf("format %d: %+v has the queue %+v", format, x, q.Queue)
+		}
+		if losses := st.Meta.Losses.AppendAll(nil); format > 1 && string(losses) != "\x01\x01G\x01T\x03\x00\x0a\x04" {
+			t.Errorf("format %d: the losses are %x", format, losses)
+		}
+		if format > 1 && st.Members["G"]["m"] == nil {
+			t.Errorf("format %d: the members are %v", format, st.Members)
 		}
 	}
 }
@@ -102,12 +147,12 @@ func FuzzSnapshot(f *testing.F) {
 	first, _ := nextRecord(base.Data, 0)
 	second, _ := nextRecord(changed.Data, len(base.Data))
 	f.Add(byte(Format), first, second)
-	for older := range byte(Format - 1) {
-		record, _ := nextRecord(changed.BytesInFormat(int32(older+1)), 0)
-		f.Add(older+1, record, changed.Data)
+	for _, data := range pageExamples(f)[2:] {
+		record, _ := nextRecord(data, 0)
+		f.Add(data[len(magic)], record, changed.Data)
 	}
 	base.IsFinal, base.Locks = true, &Locks{RecoveryLeftMs: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", SinceRenewalMs: 7}}}
-	f.Add(byte(Format), first, base.appendHead(nil, Format))
+	f.Add(byte(Format), first, base.appendHead(nil))
 	f.Fuzz(func(t *testing.T, format byte, first, second []byte) {
 		if s, err := Parse(second); err == nil && !bytes.HasPrefix(second, s.Data) {
 			t.Fatalf("%x is read as %x", second, s.Data)
@@ -116,14 +161,9 @@ func FuzzSnapshot(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for older := range int32(3) {
-			if _, err := Parse(head.BytesInFormat(older + 1)); err != nil {
-				t.Fatalf("in format %d: %v", older+1, err)
-			}
-		}
 		st, _ := head.Decode(1, 1000, len(first)%2 == 0)
 		for _, s := range st.Subscriptions {
-			s.append(nil, &inflight.Writer{Now: 1}, 4)
+			s.Append(nil, &inflight.Writer{Now: 1})
 			for _, q := range s.Queues {
 				if q.FirstUnfinished() < 0 || q.FirstUnfinished()+int64(q.OpenCount()) > q.NextNew() {
 					t.Fatalf("%+v", q)

@@ -31,8 +31,8 @@
 //
 //   - Commits of offsets, and the topics and groups that clients create automatically, wait for no peer. Clients repeat
 //     them after a loss.
-//   - Without automatic failover, or beside a storage of 0.5.0, topics and groups wait for no peer, and there is no
-//     step 3. The storages record all versions by themselves within some seconds.
+//   - Without automatic failover, topics and groups wait for no peer, and there is no step 3. The storages
+//     record all versions by themselves within some seconds.
 //   - The storages keep no versions of snapshots and delay offsets. A new leader gets those only from responding peers.
 //     So package lite, whose subscriptions are in snapshots, already calls a change safe after step 2.
 //   - A promotion by force gives up the changes that only silent nodes have, as it gives up their messages.

@@ -44,16 +44,6 @@ func TestTimeOfSendingIsConvertedFromTheMastersClock(t *testing.T) {
 	}
 }
 
-func TestAgeOfAChangeAtAMasterOfRelease8(t *testing.T) {
-	const sent = 1_000_000_000
-	for saved, want := range map[int64]time.Duration{sent - 8001: 8 * time.Second, sent + 5000: 0, 0: 0} {
-		change := &configsyncv1.TransferTrace_Change{Version: &configsyncv1.DataVersion{Timestamp: saved}}
-		if got := ageOf(change, time.UnixMilli(sent)); got != want {
-			t.Errorf("a change of the time %d is %v old, want %v", saved, got, want)
-		}
-	}
-}
-
 func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	spans := &spantest.Recorder{}
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)

@@ -38,7 +38,7 @@ func (t *storeTimeCache) fillOldestTimes(ctx context.Context, queues StorageQueu
 	for some := range slices.Chunk(missing, storageclient.MaxPositions) {
 		found, err := queues.StoreTimes(ctx, some)
 		if err != nil {
-			break // A storage of version 0.2.0 lacks the call.
+			break
 		}
 		for i, at := range some {
 			times[at] = found[i]

@@ -234,7 +234,6 @@ func (s *Service) computeLiteLag(ctx context.Context, parent, only string) (*par
 }
 
 // countMessagesWithoutReader counts the messages of lite topics that no group reads. read is by group and lite topic.
-// Only the tools of version 0.5.0 use this count.
 func countMessagesWithoutReader(
 	topics map[string]storageclient.LiteTopic, read map[string]map[string]entry.QueueOffset,
 ) (n int64) {
