@@ -55,8 +55,7 @@ func isChange(name string) bool {
 // beginsTrace reports whether a call, named SERVICE/METHOD, may begin a trace. Tandem's other calls are mostly polls
 // and heartbeats, which would outnumber the messages. They have spans only within their caller's trace.
 func beginsTrace(name string) bool {
-	pushed := strings.HasPrefix(name, "tandem.ledger.v1.PushService/") // Its Append goes to a follower.
-	return !strings.HasPrefix(name, ownPackages) || !pushed && hasVerb(name, messageVerbs) || isChange(name)
+	return !strings.HasPrefix(name, ownPackages) || hasVerb(name, messageVerbs) || isChange(name)
 }
 
 // callTracers makes tracers that obey beginsTrace.

@@ -17,7 +17,7 @@ func TestPollsBeginNoTrace(t *testing.T) {
 		"other.Service/Status":                                  true,
 		"tandem.storage.v1.StorageAdminService/Status":          false,
 		"tandem.configsync.v1.CoordinatorService/FetchSnapshot": false,
-		"tandem.ledger.v1.PushService/Append":                   false,
+		"tandem.ledger.v1.PushService/Push":                     false,
 	} {
 		if _, span := tracer.Start(t.Context(), name); span.IsRecording() != begins {
 			t.Errorf("%s begins a trace: %v", name, !begins)

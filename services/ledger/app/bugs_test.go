@@ -177,8 +177,9 @@ func TestCommitBeforeAnyEntry(t *testing.T) {
 	t.Parallel()
 	s := newGroup(t, 3)[0].start()
 	poll(t, "an answer", func(ctx context.Context) error {
-		r, err := s.pushes().Commit(ctx, &ledgerv1.CommitRequest{Envelope: envelope("n1", 3), Seq: 1, Index: -1, LogTerm: -1, Commit: 1000})
-		if err == nil && r.GetAnswer().GetRefused() != ledgerv1.Reason_REASON_COMMIT_BEYOND_END {
+		req := &ledgerv1.CommitRequest{Envelope: envelope("n1", 3), Seq: 1, Index: -1, LogTerm: -1, Commit: 1000}
+		r, err := s.exchange(ctx, &ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Commit{Commit: req}})
+		if err == nil && r.GetCommit().GetAnswer().GetRefused() != ledgerv1.Reason_REASON_COMMIT_BEYOND_END {
 			t.Errorf("commit push: %v", r)
 		}
 		return err

@@ -28,7 +28,7 @@ const (
 var (
 	errOtherID = peer.ErrGroup.WithMsg("the two nodes are of different groups of one name").WithRemedy(twoGroups)
 	errNoID    = peer.ErrGroup.WithMsg("the sender has no id of a group, and this group has one").
-			WithRemedy("if it is a member that runs an older release, upgrade it. Else " + twoGroups)
+			WithRemedy(twoGroups)
 	errGeneration = errdefs.New(errdefs.FailedPrecondition, "WRONG_GENERATION",
 		"the two members are of different generations").WithRemedy(twoHistories)
 	errPeersDiffer = errdefs.New(errdefs.FailedPrecondition, "PEERS_DIFFER", "the two voters have different `peers`").

@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -298,40 +295,6 @@ func TestTwoOperatorsAtOnce(t *testing.T) {
 		t.Fatalf("%q; %v, %v", reasons, list, err)
 	}
 	change(admin, ledger.AddMember, all[3+slices.Index(reasons, "MEMBERS_CHANGED")])
-}
-
-// oldRelease answers Status as versions 0.1.0 and 0.2.0 do: without members.
-type oldRelease struct {
-	ledgerv1.UnimplementedLedgerAdminServiceServer
-}
-
-func (oldRelease) Status(context.Context, *ledgerv1.StatusRequest) (*ledgerv1.StatusResponse, error) {
-	return &ledgerv1.StatusResponse{Version: "old"}, nil
-}
-
-// TestChangeBesideAnOldRelease is refused, unless it removes that member.
-func TestChangeBesideAnOldRelease(t *testing.T) {
-	t.Parallel()
-	all, admin := withSteadySpares(t, 1)
-	all[2].end()
-	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", all[2].cfg.Listen)
-	testkit.Must(t, err)
-	server := grpc.NewServer()
-	ledgerv1.RegisterLedgerAdminServiceServer(server, oldRelease{})
-	go func() { _ = server.Serve(ln) }()
-	defer server.Stop()
-	poll(t, "a refusal", func(context.Context) (err error) {
-		if _, err = tryChange(admin, ledger.AddMember, all[3]); reason(err) == "NO_MAJORITY" {
-			return err
-		}
-		wantReason(t, "a change", err, "OLD_RELEASE")
-		return nil
-	})
-	if st := all[3].status(); st.GetKey() != 0 || all[0].status().GetMembersIndex() != 0 {
-		t.Errorf("after the refusal: %v", st)
-	}
-	change(admin, ledger.RemoveMember, all[2])
-	change(admin, ledger.AddMember, all[3])
 }
 
 func TestNodeAloneNeedsAnAddress(t *testing.T) {

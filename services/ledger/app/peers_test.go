@@ -113,13 +113,30 @@ func appendTo(from string, term int64, index, logTerm int64, n int, commit int64
 	}
 }
 
+// exchange sends one push on a stream of its own, and returns the first answer.
+func (s *testNode) exchange(ctx context.Context, push *ledgerv1.PushRequest) (*ledgerv1.PushResponse, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := s.pushes().Push(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_ = stream.Send(push) // Recv says why it has failed.
+	return stream.Recv()
+}
+
+func appendPush(r *ledgerv1.PushServiceAppendRequest) *ledgerv1.PushRequest {
+	return &ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Append{Append: r}}
+}
+
 // push sends an Append and returns why it was refused.
 func (s *testNode) push(r *ledgerv1.PushServiceAppendRequest) (*ledgerv1.PushAnswer, string) {
 	s.t.Helper()
-	a, err := s.pushes().Append(s.t.Context(), r)
+	resp, err := s.exchange(s.t.Context(), appendPush(r))
 	if err != nil {
 		return nil, reason(err)
 	}
+	a := resp.GetAppend()
 	if a.GetAnswer().GetRefused() != granted {
 		return a.GetAnswer(), strings.TrimPrefix(a.GetAnswer().GetRefused().String(), "REASON_")
 	}
@@ -156,14 +173,17 @@ func TestCommitRules(t *testing.T) {
 	}
 	// 4: what is committed is not truncated.
 	truncate := func(from string, term, index, logTerm int64, nonce uint64) string {
-		r, err := s.pushes().Truncate(t.Context(), &ledgerv1.TruncateRequest{
+		req := &ledgerv1.TruncateRequest{
 			Envelope: envelope(from, term), Seq: 3, Index: index, LogTerm: logTerm, Nonce: nonce,
-		})
+		}
+		r, err := s.exchange(t.Context(), &ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Truncate{Truncate: req}})
 		testkit.Must(t, err)
-		return strings.TrimPrefix(r.GetAnswer().GetRefused().String(), "REASON_")
+		return strings.TrimPrefix(r.GetTruncate().GetAnswer().GetRefused().String(), "REASON_")
 	}
 	compare := func(from string, term, index, logTerm int64) *ledgerv1.PushAnswer {
-		r, err := s.pushes().Compare(t.Context(), &ledgerv1.CompareRequest{Envelope: envelope(from, term), Seq: 2, Index: index, LogTerm: logTerm})
+		req := &ledgerv1.CompareRequest{Envelope: envelope(from, term), Seq: 2, Index: index, LogTerm: logTerm}
+		resp, err := s.exchange(t.Context(), &ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Compare{Compare: req}})
+		r := resp.GetCompare()
 		if err != nil || r.GetAnswer().GetSeq() != 2 {
 			t.Fatalf("compare: %v, %v", r, err)
 		}
@@ -241,7 +261,7 @@ func TestRubbishPeers(t *testing.T) {
 		tc.change(r)
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		if tc.want == "" { // refused without an answer, with an alarm
-			if _, err := s.pushes().Append(ctx, r); status.Code(err) != codes.DeadlineExceeded {
+			if _, err := s.exchange(ctx, appendPush(r)); status.Code(err) != codes.DeadlineExceeded {
 				t.Errorf("%s was taken: %v", tc.name, err)
 			}
 			tc.want = "OTHER_LEADER"
@@ -265,7 +285,7 @@ func TestRubbishPeers(t *testing.T) {
 	bad := appendTo("n1", 9, 4, 9, 1, 1)
 	bad.Entries[entry.HeaderSize] ^= 1
 	for _, r := range []*ledgerv1.PushServiceAppendRequest{appendTo("n1", 9, 2, 9, 2, 1), bad} {
-		if err := stream.Send(&ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Append{Append: r}}); err != nil {
+		if err := stream.Send(appendPush(r)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -47,7 +47,6 @@ const recoverWarning = `
 The new group keeps all these entries, committed or not, and has the members %s.
 Entries that only other members had are lost, acknowledged ones too.
 Keep the folders of all other old members, but start no node on them: a majority could elect a leader of the old log.
-Programs with a client of version 0.1.0 or 0.2.0 must be restarted.
 `
 
 // Errors of `ledger recover`. No new group was made.

@@ -113,18 +113,22 @@ type isPushRequest_Push interface {
 }
 
 type PushRequest_Compare struct {
+	// Asks for the follower's last entry that may be common to both logs.
 	Compare *CompareRequest `protobuf:"bytes,1,opt,name=compare,proto3,oneof"`
 }
 
 type PushRequest_Truncate struct {
+	// Removes the follower's own tail.
 	Truncate *TruncateRequest `protobuf:"bytes,2,opt,name=truncate,proto3,oneof"`
 }
 
 type PushRequest_Append struct {
+	// Adds entries behind an entry that both logs have. It is answered when they are durable there.
 	Append *PushServiceAppendRequest `protobuf:"bytes,3,opt,name=append,proto3,oneof"`
 }
 
 type PushRequest_Commit struct {
+	// Moves the follower's commit index.
 	Commit *CommitRequest `protobuf:"bytes,4,opt,name=commit,proto3,oneof"`
 }
 
@@ -942,13 +946,9 @@ const file_tandem_ledger_v1_push_service_proto_rawDesc = "" +
 	"\x19PushServiceAppendResponse\x124\n" +
 	"\x06answer\x18\x01 \x01(\v2\x1c.tandem.ledger.v1.PushAnswerR\x06answer\"F\n" +
 	"\x0eCommitResponse\x124\n" +
-	"\x06answer\x18\x01 \x01(\v2\x1c.tandem.ledger.v1.PushAnswerR\x06answer2\xdd\x03\n" +
+	"\x06answer\x18\x01 \x01(\v2\x1c.tandem.ledger.v1.PushAnswerR\x06answer2b\n" +
 	"\vPushService\x12S\n" +
-	"\x04Push\x12\x1d.tandem.ledger.v1.PushRequest\x1a\x1e.tandem.ledger.v1.PushResponse\"\b\x92\xf5\x18\x04node(\x010\x01\x12X\n" +
-	"\aCompare\x12 .tandem.ledger.v1.CompareRequest\x1a!.tandem.ledger.v1.CompareResponse\"\b\x92\xf5\x18\x04node\x12[\n" +
-	"\bTruncate\x12!.tandem.ledger.v1.TruncateRequest\x1a\".tandem.ledger.v1.TruncateResponse\"\b\x92\xf5\x18\x04node\x12k\n" +
-	"\x06Append\x12*.tandem.ledger.v1.PushServiceAppendRequest\x1a+.tandem.ledger.v1.PushServiceAppendResponse\"\b\x92\xf5\x18\x04node\x12U\n" +
-	"\x06Commit\x12\x1f.tandem.ledger.v1.CommitRequest\x1a .tandem.ledger.v1.CommitResponse\"\b\x92\xf5\x18\x04nodeB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
+	"\x04Push\x12\x1d.tandem.ledger.v1.PushRequest\x1a\x1e.tandem.ledger.v1.PushResponse\"\b\x92\xf5\x18\x04node(\x010\x01B;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
 
 var (
 	file_tandem_ledger_v1_push_service_proto_rawDescOnce sync.Once
@@ -998,17 +998,9 @@ var file_tandem_ledger_v1_push_service_proto_depIdxs = []int32{
 	6,  // 16: tandem.ledger.v1.PushServiceAppendResponse.answer:type_name -> tandem.ledger.v1.PushAnswer
 	6,  // 17: tandem.ledger.v1.CommitResponse.answer:type_name -> tandem.ledger.v1.PushAnswer
 	0,  // 18: tandem.ledger.v1.PushService.Push:input_type -> tandem.ledger.v1.PushRequest
-	2,  // 19: tandem.ledger.v1.PushService.Compare:input_type -> tandem.ledger.v1.CompareRequest
-	3,  // 20: tandem.ledger.v1.PushService.Truncate:input_type -> tandem.ledger.v1.TruncateRequest
-	4,  // 21: tandem.ledger.v1.PushService.Append:input_type -> tandem.ledger.v1.PushServiceAppendRequest
-	5,  // 22: tandem.ledger.v1.PushService.Commit:input_type -> tandem.ledger.v1.CommitRequest
-	1,  // 23: tandem.ledger.v1.PushService.Push:output_type -> tandem.ledger.v1.PushResponse
-	7,  // 24: tandem.ledger.v1.PushService.Compare:output_type -> tandem.ledger.v1.CompareResponse
-	8,  // 25: tandem.ledger.v1.PushService.Truncate:output_type -> tandem.ledger.v1.TruncateResponse
-	9,  // 26: tandem.ledger.v1.PushService.Append:output_type -> tandem.ledger.v1.PushServiceAppendResponse
-	10, // 27: tandem.ledger.v1.PushService.Commit:output_type -> tandem.ledger.v1.CommitResponse
-	23, // [23:28] is the sub-list for method output_type
-	18, // [18:23] is the sub-list for method input_type
+	1,  // 19: tandem.ledger.v1.PushService.Push:output_type -> tandem.ledger.v1.PushResponse
+	19, // [19:20] is the sub-list for method output_type
+	18, // [18:19] is the sub-list for method input_type
 	18, // [18:18] is the sub-list for extension type_name
 	18, // [18:18] is the sub-list for extension extendee
 	0,  // [0:18] is the sub-list for field type_name

@@ -19,11 +19,7 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	PushService_Push_FullMethodName     = "/tandem.ledger.v1.PushService/Push"
-	PushService_Compare_FullMethodName  = "/tandem.ledger.v1.PushService/Compare"
-	PushService_Truncate_FullMethodName = "/tandem.ledger.v1.PushService/Truncate"
-	PushService_Append_FullMethodName   = "/tandem.ledger.v1.PushService/Append"
-	PushService_Commit_FullMethodName   = "/tandem.ledger.v1.PushService/Commit"
+	PushService_Push_FullMethodName = "/tandem.ledger.v1.PushService/Push"
 )
 
 // PushServiceClient is the client API for PushService service.
@@ -37,14 +33,6 @@ type PushServiceClient interface {
 	// follower has worked, and acknowledge cumulatively: one may cover several Appends. A message that cannot be right ends the
 	// stream; what the node has no room for is dropped, and repeated by the leader.
 	Push(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PushRequest, PushResponse], error)
-	// Compare asks for the follower's last entry that may be common to both logs.
-	Compare(ctx context.Context, in *CompareRequest, opts ...grpc.CallOption) (*CompareResponse, error)
-	// Truncate removes the follower's own tail.
-	Truncate(ctx context.Context, in *TruncateRequest, opts ...grpc.CallOption) (*TruncateResponse, error)
-	// Append adds entries behind an entry that both logs have. It answers when they are durable there.
-	Append(ctx context.Context, in *PushServiceAppendRequest, opts ...grpc.CallOption) (*PushServiceAppendResponse, error)
-	// Commit moves the follower's commit index.
-	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
 }
 
 type pushServiceClient struct {
@@ -68,46 +56,6 @@ func (c *pushServiceClient) Push(ctx context.Context, opts ...grpc.CallOption) (
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type PushService_PushClient = grpc.BidiStreamingClient[PushRequest, PushResponse]
 
-func (c *pushServiceClient) Compare(ctx context.Context, in *CompareRequest, opts ...grpc.CallOption) (*CompareResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(CompareResponse)
-	err := c.cc.Invoke(ctx, PushService_Compare_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *pushServiceClient) Truncate(ctx context.Context, in *TruncateRequest, opts ...grpc.CallOption) (*TruncateResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(TruncateResponse)
-	err := c.cc.Invoke(ctx, PushService_Truncate_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *pushServiceClient) Append(ctx context.Context, in *PushServiceAppendRequest, opts ...grpc.CallOption) (*PushServiceAppendResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PushServiceAppendResponse)
-	err := c.cc.Invoke(ctx, PushService_Append_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *pushServiceClient) Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(CommitResponse)
-	err := c.cc.Invoke(ctx, PushService_Commit_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // PushServiceServer is the server API for PushService service.
 // All implementations must embed UnimplementedPushServiceServer
 // for forward compatibility.
@@ -119,14 +67,6 @@ type PushServiceServer interface {
 	// follower has worked, and acknowledge cumulatively: one may cover several Appends. A message that cannot be right ends the
 	// stream; what the node has no room for is dropped, and repeated by the leader.
 	Push(grpc.BidiStreamingServer[PushRequest, PushResponse]) error
-	// Compare asks for the follower's last entry that may be common to both logs.
-	Compare(context.Context, *CompareRequest) (*CompareResponse, error)
-	// Truncate removes the follower's own tail.
-	Truncate(context.Context, *TruncateRequest) (*TruncateResponse, error)
-	// Append adds entries behind an entry that both logs have. It answers when they are durable there.
-	Append(context.Context, *PushServiceAppendRequest) (*PushServiceAppendResponse, error)
-	// Commit moves the follower's commit index.
-	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
 	mustEmbedUnimplementedPushServiceServer()
 }
 
@@ -139,18 +79,6 @@ type UnimplementedPushServiceServer struct{}
 
 func (UnimplementedPushServiceServer) Push(grpc.BidiStreamingServer[PushRequest, PushResponse]) error {
 	return status.Error(codes.Unimplemented, "method Push not implemented")
-}
-func (UnimplementedPushServiceServer) Compare(context.Context, *CompareRequest) (*CompareResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Compare not implemented")
-}
-func (UnimplementedPushServiceServer) Truncate(context.Context, *TruncateRequest) (*TruncateResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Truncate not implemented")
-}
-func (UnimplementedPushServiceServer) Append(context.Context, *PushServiceAppendRequest) (*PushServiceAppendResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Append not implemented")
-}
-func (UnimplementedPushServiceServer) Commit(context.Context, *CommitRequest) (*CommitResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Commit not implemented")
 }
 func (UnimplementedPushServiceServer) mustEmbedUnimplementedPushServiceServer() {}
 func (UnimplementedPushServiceServer) testEmbeddedByValue()                     {}
@@ -180,102 +108,13 @@ func _PushService_Push_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type PushService_PushServer = grpc.BidiStreamingServer[PushRequest, PushResponse]
 
-func _PushService_Compare_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(CompareRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(PushServiceServer).Compare(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: PushService_Compare_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(PushServiceServer).Compare(ctx, req.(*CompareRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _PushService_Truncate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(TruncateRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(PushServiceServer).Truncate(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: PushService_Truncate_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(PushServiceServer).Truncate(ctx, req.(*TruncateRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _PushService_Append_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(PushServiceAppendRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(PushServiceServer).Append(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: PushService_Append_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(PushServiceServer).Append(ctx, req.(*PushServiceAppendRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _PushService_Commit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(CommitRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(PushServiceServer).Commit(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: PushService_Commit_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(PushServiceServer).Commit(ctx, req.(*CommitRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // PushService_ServiceDesc is the grpc.ServiceDesc for PushService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var PushService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "tandem.ledger.v1.PushService",
 	HandlerType: (*PushServiceServer)(nil),
-	Methods: []grpc.MethodDesc{
-		{
-			MethodName: "Compare",
-			Handler:    _PushService_Compare_Handler,
-		},
-		{
-			MethodName: "Truncate",
-			Handler:    _PushService_Truncate_Handler,
-		},
-		{
-			MethodName: "Append",
-			Handler:    _PushService_Append_Handler,
-		},
-		{
-			MethodName: "Commit",
-			Handler:    _PushService_Commit_Handler,
-		},
-	},
+	Methods:     []grpc.MethodDesc{},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Push",

@@ -139,8 +139,7 @@
 // ever drawn or adopted. From then on, a node that has a term but not this id is not a member.
 //
 // A majority is not enough to settle the id. A member that was down meanwhile would return without the id, and would be
-// refused like a node of another group. Older versions report no id, so the id is not settled until the last member has
-// been upgraded.
+// refused like a node of another group.
 //
 // # Changes of members
 //

@@ -17,10 +17,8 @@ type answers struct {
 
 // waiting is a unary call.
 type waiting struct {
-	to   raft.NodeID
-	want raft.MessageType
-	last raft.Index        // Append: its last entry
-	got  chan raft.Message // capacity 1
+	to  raft.NodeID
+	got chan raft.Message // capacity 1
 }
 
 // pushStream is the answering half of a peer's Push.
@@ -34,7 +32,7 @@ const streamAnswers = 1024
 
 // expect registers a call for the answer to m and returns its number.
 func (a *answers) expect(m *raft.Message) (uint64, *waiting) {
-	w := &waiting{to: m.From, want: m.Type.Answer(), last: m.Index + raft.Index(len(m.Entries)), got: make(chan raft.Message, 1)}
+	w := &waiting{to: m.From, got: make(chan raft.Message, 1)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.last++
@@ -68,28 +66,16 @@ func (a *answers) shut(peer raft.NodeID, s *pushStream) {
 	}
 }
 
-// give hands an answer to the call that waits for it; false: none does. An answer to a push goes to the stream too: the core may have
-// merged several into it.
+// give hands an answer to the stream or the call that waits for it, and reports whether one has taken it.
 func (a *answers) give(m *raft.Message) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	given := false
-	if w := a.calls[m.ReadID]; w != nil && w.to == m.To {
-		given = offer(w.got, *m)
-	}
 	switch m.Type {
-	case raft.AppendAnswer:
-		for _, w := range a.calls {
-			if w.to == m.To && w.want == m.Type && m.Refused == raft.OK && m.Index >= w.last {
-				given = offer(w.got, *m) || given
-			}
-		}
-	case raft.CompareAnswer, raft.TruncateAnswer, raft.CommitAnswer:
+	case raft.CompareAnswer, raft.TruncateAnswer, raft.AppendAnswer, raft.CommitAnswer:
+		s := a.streams[m.To]
+		return s != nil && offer(s.out, *m)
 	default:
-		return given
+		w := a.calls[m.ReadID]
+		return w != nil && w.to == m.To && offer(w.got, *m)
 	}
-	if s := a.streams[m.To]; s != nil {
-		given = offer(s.out, *m) || given
-	}
-	return given
 }

@@ -97,34 +97,6 @@ func (s *Members) TransferLeadership(ctx context.Context, r *ledgerv1.TransferLe
 	return s.transfer(ctx, r)
 }
 
-// Compare implements PushService.
-func (s *Members) Compare(ctx context.Context, r *ledgerv1.CompareRequest) (*ledgerv1.CompareResponse, error) {
-	return serve(ctx, s, r, s.t.decoder.compare, func(group string, a *raft.Message) *ledgerv1.CompareResponse {
-		return &ledgerv1.CompareResponse{Answer: pushAnswerOf(group, a)}
-	})
-}
-
-// Truncate implements PushService.
-func (s *Members) Truncate(ctx context.Context, r *ledgerv1.TruncateRequest) (*ledgerv1.TruncateResponse, error) {
-	return serve(ctx, s, r, s.t.decoder.truncate, func(group string, a *raft.Message) *ledgerv1.TruncateResponse {
-		return &ledgerv1.TruncateResponse{Answer: pushAnswerOf(group, a)}
-	})
-}
-
-// Append implements PushService.
-func (s *Members) Append(ctx context.Context, r *ledgerv1.PushServiceAppendRequest) (*ledgerv1.PushServiceAppendResponse, error) {
-	return serve(ctx, s, r, s.t.decoder.append, func(group string, a *raft.Message) *ledgerv1.PushServiceAppendResponse {
-		return &ledgerv1.PushServiceAppendResponse{Answer: pushAnswerOf(group, a)}
-	})
-}
-
-// Commit implements PushService.
-func (s *Members) Commit(ctx context.Context, r *ledgerv1.CommitRequest) (*ledgerv1.CommitResponse, error) {
-	return serve(ctx, s, r, s.t.decoder.commit, func(group string, a *raft.Message) *ledgerv1.CommitResponse {
-		return &ledgerv1.CommitResponse{Answer: pushAnswerOf(group, a)}
-	})
-}
-
 // Push implements PushService: one goroutine reads and delivers, this one answers.
 func (s *Members) Push(stream ledgerv1.PushService_PushServer) error {
 	in := pushReader{s: s, stream: stream, opened: make(chan *pushStream, 1), ended: make(chan error, 1)}

@@ -2,11 +2,9 @@ package peer_test
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -347,39 +345,5 @@ func TestStreamsLeaveNothingBehind(t *testing.T) {
 	}
 	if answered == 0 {
 		t.Error("nothing was answered")
-	}
-}
-
-// TestUnaryPushesThatTheNodeMerges: one answer is for all that it covers.
-func TestUnaryPushesThatTheNodeMerges(t *testing.T) {
-	_, b, proxy := pair(t, &log{}, nil)
-	var mu sync.Mutex
-	calls := 0
-	b.answer = func(m raft.Message) (raft.Message, bool) {
-		mu.Lock()
-		defer mu.Unlock()
-		calls++
-		return raft.Message{Type: raft.AppendAnswer, Term: m.Term, Index: 10, ReadID: m.ReadID}, calls == 3
-	}
-	conn, err := grpc.NewClient("passthrough:///"+proxy.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	testkit.Must(t, err)
-	defer conn.Close()
-	var wg sync.WaitGroup
-	for range 3 {
-		wg.Go(func() {
-			r, err := ledgerv1.NewPushServiceClient(conn).Append(t.Context(), &ledgerv1.PushServiceAppendRequest{
-				Envelope: &ledgerv1.Envelope{Group: "g", From: "a", To: "b", Term: 1}, Index: 5,
-			})
-			if err != nil || r.GetAnswer().GetIndex() != 10 {
-				t.Errorf("%v, %v", r, err)
-			}
-		})
-	}
-	wg.Wait()
-	b.full = true
-	if _, err := ledgerv1.NewPushServiceClient(conn).Commit(t.Context(), &ledgerv1.CommitRequest{
-		Envelope: &ledgerv1.Envelope{Group: "g", From: "a", To: "b", Term: 1},
-	}); !strings.Contains(fmt.Sprint(err), "too many wait") {
-		t.Errorf("a full inbox takes a push: %v", err)
 	}
 }

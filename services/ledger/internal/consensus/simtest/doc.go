@@ -5,7 +5,7 @@
 //   - Nodes pause, or crash after any write. Their clocks run at different rates.
 //   - Disks are wiped or fill up, and syncs fail or take long.
 //   - Logs are purged, and leadership is transferred.
-//   - Wiped nodes are given wrong peers, and some groups begin with an old version of the ledger.
+//   - Wiped nodes are given wrong peers, and some groups begin without an id.
 //
 // A quarter of the groups use async flush, and their nodes lose page caches. Depending on Options.Operator, a simulated
 // operator also orders purges, recovers the group, changes its members, and bootstraps a new group while nodes of the

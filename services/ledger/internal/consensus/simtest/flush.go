@@ -17,11 +17,7 @@ func (n *node) beginFlush() {
 		n.endFlush()
 		return
 	}
-	n.busy = n.old
-	n.afterDisk(func() {
-		n.busy = n.busy && !n.old
-		n.endFlush()
-	})
+	n.afterDisk(n.endFlush)
 }
 
 func (n *node) endFlush() {

@@ -13,24 +13,14 @@ func (w *world) founderIDs() (ids []raft.NodeID) {
 	return ids
 }
 
-func (w *world) hasOldRelease() bool {
-	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.old })
-}
-
-// forOldRelease clears the fields of a message that versions before 0.4.0 neither send nor read.
-func forOldRelease(m *raft.Message) {
-	m.Group, m.PeersSum, m.Peers, m.Full = raft.Identity{}, 0, nil, false
-}
-
 // choosePeers sets the peer list of an empty node. An initial member gets all initial members, and any other node gets
-// only itself. After a wipe, the list is random in half of the cases, to imitate an operator's mistake. That is not
-// done while a node imitates an old version of the ledger, which could not detect the wrong list.
+// only itself. After a wipe, the list is random in half of the cases, to imitate an operator's mistake.
 func (n *node) choosePeers() {
 	w := n.w
 	if n.peers = w.founderIDs(); !slices.Contains(n.peers, n.id) {
 		n.peers = []raft.NodeID{n.id}
 	}
-	if w.now > 0 && !w.hasOldRelease() && w.rng.IntN(2) == 0 {
+	if w.now > 0 && w.rng.IntN(2) == 0 {
 		n.peers = nil
 		for _, o := range w.nodes {
 			if o == n || w.rng.IntN(2) == 0 {

@@ -34,8 +34,6 @@ type node struct {
 	paused bool
 	// banned is true while the node must stay down.
 	banned bool
-	// old is true if the node imitates an old version, which knows no group ids, and handles no input while it flushes.
-	old bool
 	// peers is the node's Config.Peers.
 	peers   []raft.NodeID
 	inbox   []*packet
@@ -102,10 +100,6 @@ func (n *node) config() consensus.Config {
 func (n *node) start() {
 	if n.up || n.banned || n.w.failed != "" {
 		return
-	}
-	if n.old && n.w.rng.IntN(2) == 0 {
-		n.w.stats.Upgrades++
-		n.old, n.saved.hard.Group = false, raft.Identity{}
 	}
 	n.disk, n.flushed, n.flush = n.saved, n.saved.last(), flush{}
 	n.incarnation++
@@ -177,9 +171,6 @@ func (n *node) step(p *packet) {
 	if n.w.opts.Trace {
 		n.w.note("%s <- %s", n.id, show(m))
 	}
-	if n.old {
-		forOldRelease(&m)
-	}
 	n.core.SetFull(n.full())
 	if n.full() && (len(m.Entries) > 0 || m.Type == raft.TakeLeadership) {
 		return
@@ -229,9 +220,6 @@ func (n *node) send(m raft.Message) {
 	}
 	if n.w.opts.Trace {
 		n.w.note("%s -> %s", n.id, show(m))
-	}
-	if n.old {
-		forOldRelease(&m)
 	}
 	if !m.Group.Settled && !m.FromBlank() {
 		n.w.unsettledAt = n.w.now

@@ -179,7 +179,7 @@ func (w *world) figure8() {
 // other node. When the follower has regained its vote, it is made the leader and is cut off with a minority.
 func (w *world) falseMajority() {
 	l := w.leader()
-	if l == nil || w.calm || w.hasOldRelease() {
+	if l == nil || w.calm {
 		return
 	}
 	n, third := w.nodes[(l.index+1)%len(w.nodes)], w.nodes[(l.index+2)%len(w.nodes)]

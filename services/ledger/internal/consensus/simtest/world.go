@@ -33,7 +33,7 @@ func (o Options) size() int {
 type Stats struct {
 	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
 
-	Tears, PowerLosses, FullDisks, Upgrades, Learned int
+	Tears, PowerLosses, FullDisks, Learned int
 
 	// Overlaps counts the flushes during which further entries were written.
 	Overlaps int
@@ -65,7 +65,6 @@ func (s *Stats) Add(o Stats) {
 		{&s.Tears, &o.Tears},
 		{&s.PowerLosses, &o.PowerLosses},
 		{&s.FullDisks, &o.FullDisks},
-		{&s.Upgrades, &o.Upgrades},
 		{&s.Learned, &o.Learned},
 		{&s.Bootstraps, &o.Bootstraps},
 		{&s.Purges, &o.Purges},
@@ -210,26 +209,17 @@ func Run(o Options) (*Failure, Stats) {
 	}, w.stats
 }
 
-// begin starts the first group. At random, the group gets its id from the bootstrap, from its first leader, or only
-// after its nodes have been upgraded from an old version.
+// begin starts the first group. At random, the group gets its id from the bootstrap, or from its first leader.
 func (w *world) begin() {
-	const withID, withoutID, oldRelease = 0, 1, 2
-	how := w.rng.IntN(oldRelease + 1)
-	if how == oldRelease && w.opts.Operator >= Changes {
-		// The simulation imitates an old version only by removing the group id from messages. Membership changes can
-		// leave a single member, which needs no messages to make its id final, as no old version would. So these runs
-		// use no old version.
-		how = withoutID
-	}
+	withID := w.rng.IntN(3) == 0
 	for i := range w.opts.size() {
 		w.nodes = append(w.nodes, newNode(w, i))
 	}
 	w.found(w.nodes[:w.opts.Nodes])
 	for _, n := range w.nodes {
-		n.old = how == oldRelease
 		n.choosePeers()
 	}
-	w.bootstrap(how == withID)
+	w.bootstrap(withID)
 	for _, n := range w.nodes {
 		n.start()
 		n.scheduleTick()
@@ -310,8 +300,8 @@ func (w *world) heal() {
 }
 
 // agreed reports whether the group has healed. All members must be able to vote, follow the same leader, be close to
-// the leader's commit index, and have carried out every order to purge. They must have a final group id, unless an old
-// version still runs. The leader must have committed an entry of its own term.
+// the leader's commit index, and have carried out every order to purge. They must have a final group id. The leader
+// must have committed an entry of its own term.
 func (w *world) agreed() bool {
 	l := w.leader()
 	if !w.calm || l == nil || w.now < w.healedAt+healTime/8 {
@@ -321,7 +311,7 @@ func (w *world) agreed() bool {
 	for _, n := range w.members() {
 		t := n.core.Status()
 		if !n.up || !n.current() || !t.Voter || t.Leader != l.id || t.Term != s.Term ||
-			!t.Group.Settled && !w.hasOldRelease() ||
+			!t.Group.Settled ||
 			t.Committed < s.Committed-64 || t.Committed < w.check.published(l) {
 			return false
 		}
