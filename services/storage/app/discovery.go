@@ -21,7 +21,8 @@ func (d discovery) Describe(context.Context, *clusterv1.DescribeRequest) (*clust
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
 		Address: c.Advertise, Peers: d.a.shownPeers(st), Beside: d.a.configLink.Health().Address, Master: st.Writable,
 		LogId: d.a.shownLogID(st), StartedAt: timestamppb.New(d.a.env.Machine.Started),
-		KnowsLiteTopics: true, Drill: c.HA.Drill,
+		Drill:           c.HA.Drill,
+		KnowsLiteTopics: true, // Version 0.9.0 reads it.
 	}
 	if len(n.GetPeers()) == 0 && c.Master.Address != "" && !c.Master.Legacy { // a RocketMQ broker speaks no gRPC
 		n.Peers = []string{c.Master.Address}

@@ -37,7 +37,8 @@ func (s *Server) OfferSends(
 		}
 	})
 	err := stream.Send(&storagev1.SendGroupsResponse{
-		MaxGroupBytes: int64(maxGroup), LaneTicket: g.ticket[:], KnowsUnrefusable: true,
+		MaxGroupBytes: int64(maxGroup), LaneTicket: g.ticket[:],
+		KnowsUnrefusable: true, // Version 0.9.0 reads it.
 	})
 	return &Sends{stream: stream, server: s, grant: g, maxGroup: maxGroup}, err
 }

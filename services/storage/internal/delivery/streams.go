@@ -29,7 +29,7 @@ type Check struct {
 type Checker struct {
 	ID     string
 	Groups []string
-	// MarksAnswers says that its answers have Ending.Checked. Programs of version 0.4.0 and older do not set that.
+	// MarksAnswers says that its answers have Ending.Checked.
 	MarksAnswers bool
 	// PossibleGroups are those for which it may have no checker.
 	PossibleGroups []string

@@ -130,7 +130,7 @@ func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Address: r.Address, Epochs: Epochs(r.Epochs),
 		PromisedEpoch: r.Promised.Number, PromisedId: r.Promised.ID, EndOffset: r.End, FirstOffset: r.First,
 		FileSize: r.FileSize, TailChecksum: r.TailChecksum, TailSize: r.TailSize, MaxFrameSize: r.MaxFrame,
-		Identifies: r.AnswersWithProcessID, Flushes: r.AcksAfterFlush,
+		Flushes: r.AcksAfterFlush, Identifies: true, // Version 0.9.0 reads Identifies.
 		Downstream: r.DownstreamIDs, ComparedTo: r.EqualUpTo, ProcessId: r.ProcessID, Tls: r.SupportsTLS,
 	}
 }
@@ -141,7 +141,7 @@ func followFromWire(r *storagev1.FollowRequest) (epoch.FollowRequest, error) {
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Address: r.GetAddress(), Epochs: l,
 		Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End:      r.GetEndOffset(), First: r.GetFirstOffset(), FileSize: r.GetFileSize(), TailChecksum: r.GetTailChecksum(),
-		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), AcksAfterFlush: r.GetFlushes(), AnswersWithProcessID: r.GetIdentifies(),
+		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), AcksAfterFlush: r.GetFlushes(),
 		DownstreamIDs: r.GetDownstream(), EqualUpTo: r.GetComparedTo(), ProcessID: r.GetProcessId(),
 		SupportsTLS: r.GetTls(),
 	}, err

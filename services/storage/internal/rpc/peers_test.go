@@ -55,7 +55,7 @@ func TestPeersLoseNothing(t *testing.T) {
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 10,
 		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, AcksAfterFlush: true, DownstreamIDs: []int64{1, 5}, EqualUpTo: -1,
-		ProcessID: 5, SourceIP: "127.0.0.1", SupportsTLS: true, AnswersWithProcessID: true,
+		ProcessID: 5, SourceIP: "127.0.0.1", SupportsTLS: true,
 	}
 	full := promise
 	full.ToOtherSite, full.IdentifyOnly, full.MustSaveTableVersion = true, true, true // These choose the kind of call.

@@ -53,6 +53,7 @@ func (s *MessageServer) FollowQueues(stream storagev1.MessageService_FollowQueue
 		}
 	}
 	return s.follow(ctx, pusher.who, receive, func(changes []store.QueueInfo, more bool) error {
+		// Version 0.9.0 reads TakesWishes.
 		answer := &storagev1.FollowQueuesResponse{Queues: queuesOf(changes), More: more, TakesWishes: first}
 		first = false
 		pusher.addRecords(ctx, changes, answer)

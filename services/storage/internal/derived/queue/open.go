@@ -189,8 +189,8 @@ func (q *Queue) cacheEnds() (err error) {
 	return err
 }
 
-// usesLight reports whether there is any sign of light queues. Without one an update does not read the log again, and
-// the summary stays one that version 0.1.0 can read. s.writing is held, or Open runs.
+// usesLight reports whether there is any sign of light queues. Without one an update does not read the log again.
+// s.writing is held, or Open runs.
 func (s *Set) usesLight() bool {
 	for topic := range s.topics {
 		if IsLight(topic) {

@@ -21,16 +21,16 @@ func TestJudge(t *testing.T) {
 		mustAnswer bool
 		want       Verdict
 	}{
-		"it has answered":                  {member, probeAnswer{before, 1, 7}, true, Listed},
-		"another process has since":        {member, probeAnswer{after, 1, 8}, false, Duplicate},
-		"a process of release 5 has since": {member, probeAnswer{after, 1, 0}, false, Duplicate},
-		"a node with another id has since": {member, probeAnswer{after, 2, 8}, false, Absent},
-		"only its predecessor has":         {member, probeAnswer{before, 1, 8}, false, Absent},
-		"none has, with failover":          {member, probeAnswer{}, true, Absent},
-		"none has, without failover":       {member, probeAnswer{}, false, Unchecked},
-		"it is of release 5":               {Caller{NodeID: 1}, probeAnswer{after, 1, 8}, true, Unchecked},
-		"a copy of an outsider":            {outsider, probeAnswer{after, 1, 8}, true, Duplicate},
-		"an outsider with a wrong address": {outsider, probeAnswer{after, 0, 8}, true, Unchecked},
+		"it has answered":                   {member, probeAnswer{before, 1, 7}, true, Listed},
+		"another process has since":         {member, probeAnswer{after, 1, 8}, false, Duplicate},
+		"a process without an id has since": {member, probeAnswer{after, 1, 0}, false, Duplicate},
+		"a node with another id has since":  {member, probeAnswer{after, 2, 8}, false, Absent},
+		"only its predecessor has":          {member, probeAnswer{before, 1, 8}, false, Absent},
+		"none has, with failover":           {member, probeAnswer{}, true, Absent},
+		"none has, without failover":        {member, probeAnswer{}, false, Unchecked},
+		"it has no process id":              {Caller{NodeID: 1}, probeAnswer{after, 1, 8}, true, Unchecked},
+		"a copy of an outsider":             {outsider, probeAnswer{after, 1, 8}, true, Duplicate},
+		"an outsider with a wrong address":  {outsider, probeAnswer{after, 0, 8}, true, Unchecked},
 	} {
 		if got := judge(c.caller, firstCall, c.last, c.mustAnswer); got != c.want {
 			t.Errorf("%s: verdict %d, want %d", name, got, c.want)

@@ -12,7 +12,7 @@ import (
 type Caller struct {
 	NodeID    int64
 	Address   string // where the node is to answer
-	ProcessID uint64 // It is 0 if the caller's release sends no process id in its answers.
+	ProcessID uint64 // It is 0 for a caller that is not to be checked.
 	SourceIP  string // the IP address that the call came from
 	// AddressUnlisted says that only the caller itself names the address, which may therefore lead anywhere.
 	AddressUnlisted bool

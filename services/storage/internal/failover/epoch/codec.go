@@ -13,7 +13,7 @@ import (
 // ErrBadLineage is a lineage file that this version did not write.
 var ErrBadLineage = errdefs.New(errdefs.DataLoss, "BAD_LINEAGE", "the lineage file cannot be read")
 
-// Only a pair with a witness writes version 5, so every other folder still opens in version 0.3.0.
+// Only a pair with a witness writes version 5.
 const lineageVersion, witnessVersion = "lineage 4", "lineage 5"
 
 // keyCountByVersion says how many entries of keys each version of the file has.

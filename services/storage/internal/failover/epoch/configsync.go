@@ -7,7 +7,7 @@ type ConfigSyncState int32
 
 // States of a config sync node.
 const (
-	// SyncUnknown is the state of a peer whose version does not say.
+	// SyncUnknown is the zero value, which no node reports.
 	SyncUnknown ConfigSyncState = iota
 	// SyncNotConfigured says that the storage has no configsync.address, or that node takes its role from no storage.
 	SyncNotConfigured

@@ -107,16 +107,13 @@ func (e *Elector) candidates(s LocalState) []candidateRank {
 	return slices.DeleteFunc(all, func(r candidateRank) bool { return r.priority <= 0 })
 }
 
-// candidateOrder returns the ids of the nodes that would be candidates, the preferred one first. All nodes must compute
-// the same order, so the state of config sync counts only if no candidate runs a release that ignores it.
+// candidateOrder returns the ids of the nodes that would be candidates, the preferred one first.
 func (e *Elector) candidateOrder(s LocalState) []int64 {
-	all := e.candidates(s)
-	ignoresSync := func(r candidateRank) bool { return r.configSync == SyncUnknown }
-	return e.rules.sortCandidates(all, !slices.ContainsFunc(all, ignoresSync))
+	return e.rules.sortCandidates(e.candidates(s))
 }
 
-// sortCandidates returns the ids by the highest epoch, then with bySync by config sync, then by priority and log.
-func (w disabledRules) sortCandidates(all []candidateRank, bySync bool) []int64 {
+// sortCandidates returns the ids by the highest epoch, then by config sync, then by priority and log.
+func (w disabledRules) sortCandidates(all []candidateRank) []int64 {
 	var best Rank
 	for _, r := range all {
 		if RanksBelow(best, r.Rank) {
@@ -130,9 +127,9 @@ func (w disabledRules) sortCandidates(all []candidateRank, bySync bool) []int64 
 	}
 	merit := func(r candidateRank) int {
 		switch {
-		case !bySync || !w.enabled(ruleSyncFirst) || r.configSync == SyncDown || r.End < best.End-maxLagForConfigSync:
+		case !w.enabled(ruleSyncFirst) || r.configSync == SyncDown || r.End < best.End-maxLagForConfigSync:
 			return 0
-		case r.configSync == SyncUnknown || r.configSync == SyncNotConfigured: // The node may have a config sync node.
+		case r.configSync <= SyncNotConfigured: // The node may have a config sync node.
 			return 1
 		}
 		return 2
@@ -161,7 +158,7 @@ func (e *Elector) Successors(s LocalState) (peers []int) {
 	if e.slaveHasStaleTables(s) {
 		return nil
 	}
-	for _, id := range e.rules.sortCandidates(e.candidates(s), true) {
+	for _, id := range e.candidateOrder(s) {
 		follows := func(c peerContact) bool {
 			return c.NodeID == id && c.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 		}

@@ -52,23 +52,22 @@ const NothingEqual = -1
 
 // FollowRequest is a slave's handshake with its upstream. Offsets and sizes are in bytes.
 type FollowRequest struct {
-	Cluster, BrokerName  string
-	NodeID               int64
-	Address              string // gRPC, host:port
-	Epochs               epochs.History
-	Promised             epochs.Key
-	End, First           int64
-	FileSize             int64 // It is 0 if the log has no files.
-	TailChecksum         uint32
-	TailSize             int64
-	MaxFrame             int32
-	AcksAfterFlush       bool    // the slave reports what it has flushed, not what it has written
-	SupportsTLS          bool    // the slave can encrypt the raw link
-	DownstreamIDs        []int64 // node ids below the slave, itself included
-	EqualUpTo            int64   // the offset up to which checksums were equal, NothingEqual, or 0 before a comparison
-	ProcessID            uint64  // random number of the running process, or 0
-	AnswersWithProcessID bool    // the slave names ProcessID in its answers too
-	SourceIP             string  // IP address that the request came from
+	Cluster, BrokerName string
+	NodeID              int64
+	Address             string // gRPC, host:port
+	Epochs              epochs.History
+	Promised            epochs.Key
+	End, First          int64
+	FileSize            int64 // It is 0 if the log has no files.
+	TailChecksum        uint32
+	TailSize            int64
+	MaxFrame            int32
+	AcksAfterFlush      bool    // the slave reports what it has flushed, not what it has written
+	SupportsTLS         bool    // the slave can encrypt the raw link
+	DownstreamIDs       []int64 // node ids below the slave, itself included
+	EqualUpTo           int64   // the offset up to which checksums were equal, NothingEqual, or 0 before a comparison
+	ProcessID           uint64  // random number of the running process, or 0
+	SourceIP            string  // IP address that the request came from
 }
 
 // HighestEpoch returns the newest epoch that the slave has in its log or has promised.

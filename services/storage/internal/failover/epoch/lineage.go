@@ -118,8 +118,8 @@ func NewLineage(b StartupFacts) Lineage {
 	return l.withDefaultAcks(b.RequiredSlaves)
 }
 
-// withDefaultAcks assumes that the group uses this node's ha.required if nothing else is known. That happens if the
-// lineage or the upstream is of version 0.1.0 or of RocketMQ.
+// withDefaultAcks assumes that the group uses this node's ha.required if nothing else is known. That happens if version
+// 0.1.0 has written the lineage, or if the lineage or the upstream is of RocketMQ.
 func (l Lineage) withDefaultAcks(required int) Lineage {
 	if !l.GroupAcks.known() && !l.LacksHistory {
 		l.GroupAcks = RequiredAcks{Min: required, Max: required}

@@ -12,17 +12,17 @@ type PromiseRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Epoch               epochs.Key
-	// RequiredSlaves is the caller's ha.required. It is 0 if the caller is no sync master, or is of version 0.1.0.
+	// RequiredSlaves is the caller's ha.required. It is 0 if the caller is no sync master.
 	RequiredSlaves int
-	// ProcessID is the random number of the caller's process, or 0 in 0.5.0. Address is the gRPC address that it
-	// advertises, and SourceIP the IP address that the call came from.
+	// ProcessID is the random number of the caller's process. Address is the gRPC address that it advertises, and
+	// SourceIP the IP address that the call came from.
 	ProcessID         uint64
 	Address, SourceIP string
 	// IdentifyOnly says that the caller only asks which process answers.
 	IdentifyOnly bool
 	// MustSaveTableVersion has the peer save the committed table version, which the call carries, before it answers.
 	MustSaveTableVersion bool
-	// FirstEpoch is the first epoch of the caller's log. It is zero if there is none, and in version 0.3.0.
+	// FirstEpoch is the first epoch of the caller's log. It is zero if there is none.
 	FirstEpoch epochs.Entry
 	// MasterClaim is zero unless the caller is a master, or about to be promoted.
 	MasterClaim MasterClaim
@@ -53,7 +53,7 @@ type PeerState struct {
 	// End and First are the bounds of the peer's log.
 	End, First int64
 	Complete   bool
-	// DurableEnd is the peer's Lineage.DurableEnd, or 0 in version 0.4.0.
+	// DurableEnd is the peer's Lineage.DurableEnd.
 	DurableEnd int64
 	// GavePromise says that the peer has saved the promise for which this call has asked.
 	GavePromise    bool
@@ -61,8 +61,7 @@ type PeerState struct {
 	HAAddress      string
 	FileSize       int64
 	LacksHistory   bool
-	// RequiredSlaves is the peer's ha.required, and GroupAcks what it knows of the group's values. Version 0.1.0 sends
-	// zeros.
+	// RequiredSlaves is the peer's ha.required, and GroupAcks what it knows of the group's values.
 	RequiredSlaves int
 	GroupAcks      RequiredAcks
 	// ProcessID is the random number of the peer's process, and WitnessProcessID the number of its witness's process.

@@ -9,7 +9,7 @@ import (
 const ReasonRequiredChanged = "REQUIRED_CHANGED"
 
 // RequiredAcks is the range of the values of ha.required that a group uses. Min and Max differ only during a change. It
-// is zero if nothing is known, as on a node of version 0.1.0 or on one that has not followed yet.
+// is zero if nothing is known, as on a node that has not followed yet.
 //
 //	raised  1 ─▶ 2    (1, 1)  the master reports Max to all nodes    (1, 2)  all nodes have all that was confirmed by 1     (2, 2)
 //	lowered 2 ─▶ 1    (2, 2)  Max + 1 nodes promise the new master   (1, 2)  no node has a Min above 1 any more             (1, 1)
@@ -91,14 +91,10 @@ func (w disabledRules) waitForLoweredAcksQuorum(s LeadFacts) (LeadDecision, bool
 	if !s.SyncMaster || s.Force || s.NumNodes == 1 || s.RequiredSlaves >= most || !w.enabled(ruleInformed) {
 		return LeadDecision{}, false
 	}
-	informed, old := 1, ""
+	informed := 1
 	for _, h := range s.Peers {
-		switch {
-		case s.ProposedEpoch.Number > 0 && !h.GavePromise:
-		case h.GroupAcks.known() || !h.Complete:
+		if h.GavePromise || s.ProposedEpoch.Number == 0 {
 			informed++
-		default:
-			old += fmt.Sprintf("; node %d runs an older version: upgrade it first", h.NodeID)
 		}
 	}
 	if informed > most {
@@ -107,7 +103,7 @@ func (w disabledRules) waitForLoweredAcksQuorum(s LeadFacts) (LeadDecision, bool
 	return LeadDecision{
 		Action: LeadWait, Reason: ReasonRequiredChanged,
 		Remedy: fmt.Sprintf("ha.required is %d here and was %d in the group: start more nodes, as %d have to know of the lower one, and %d can now; "+
-			"or set it to %d again on this node%s. Only where the others are lost for good: `tandemctl promote NODE --force`", s.RequiredSlaves, most, most+1, informed, most, old),
+			"or set it to %d again on this node. Only where the others are lost for good: `tandemctl promote NODE --force`", s.RequiredSlaves, most, most+1, informed, most),
 	}, true
 }
 

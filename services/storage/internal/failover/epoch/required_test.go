@@ -29,15 +29,11 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"lowered from 4, four know", 1, 3, func(s *LeadFacts) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
 		{"lowered from 4, all know", 1, 4, func(s *LeadFacts) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadAsk, "", ""},
 		{"lowered from more than there are", 1, 4, func(s *LeadFacts) { s.Peers[0].GroupAcks.Max = 1 << 30 }, LeadAsk, "", ""},
-		{"lowered, and one of all is of release 1", 1, 4, func(s *LeadFacts) {
-			s.Lineage.GroupAcks, s.Peers[0].GroupAcks = RequiredAcks{4, 4, 0}, RequiredAcks{}
-		}, LeadWait, ReasonRequiredChanged, "node 1 runs an older version"},
 		{"lowered, and a new disk has nothing yet", 1, 4, func(s *LeadFacts) {
 			s.Lineage.GroupAcks, s.Peers[0].GroupAcks, s.Peers[0].Complete = RequiredAcks{4, 4, 0}, RequiredAcks{}, false
 		}, LeadAsk, "", ""},
 		{"lowered by force", 1, 0, func(s *LeadFacts) { s.Force = true }, LeadAsk, "", ""},
 		{"an async master", 1, 0, func(s *LeadFacts) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", ""},
-		{"others of release 1", 2, 2, func(s *LeadFacts) { s.Peers[0].GroupAcks, s.Peers[1].GroupAcks = RequiredAcks{}, RequiredAcks{} }, LeadAsk, "", ""},
 		{"clean stop, the same", 2, 0, func(s *LeadFacts) { s.CleanStop = true }, LeadContinue, "", ""},
 		{"clean stop, raised", 3, 0, func(s *LeadFacts) { s.CleanStop = true }, LeadContinue, "", ""},
 		{"clean stop, lowered", 1, 3, func(s *LeadFacts) { s.CleanStop = true }, LeadAsk, "", ""},
@@ -101,7 +97,7 @@ func TestWatched(t *testing.T) {
 		{"raised: it holds", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, true, RequiredAcks{2, 2, 0}},
 		{"lowered: one goes by the old one", 1, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{2, 2, 0}, true, RequiredAcks{1, 2, 0}},
 		{"lowered: it holds", 1, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, false, RequiredAcks{1, 1, 0}},
-		{"one is of release 1", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{}, true, RequiredAcks{1, 2, 0}},
+		{"one knows no range", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{}, true, RequiredAcks{1, 2, 0}},
 	} {
 		l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: last, GroupAcks: tc.own}
 		peers := []PeerState{
@@ -161,6 +157,6 @@ func TestRequiredOfAnOlderLineage(t *testing.T) {
 		t.Errorf("an older copy of the lineage: %v", l.GroupAcks)
 	}
 	if l = AfterCatchUp(l, 0, 2); l.GroupAcks != (RequiredAcks{2, 2, 0}) {
-		t.Errorf("after following a master of release 1: %v", l.GroupAcks)
+		t.Errorf("after following a master that knows no range: %v", l.GroupAcks)
 	}
 }

@@ -33,8 +33,8 @@ type timedSync struct {
 	led     int   // the last step at which it led
 }
 
-func (c timedConfig) withConfigSync(oldNodes nodeSet) timedConfig {
-	c.configSync, c.oldNodes = true, oldNodes
+func (c timedConfig) withConfigSync() timedConfig {
+	c.configSync = true
 	return c
 }
 
@@ -124,7 +124,7 @@ type syncScene struct {
 	master int
 }
 
-var syncThree = three.withConfigSync(0)
+var syncThree = three.withConfigSync()
 
 var syncScenes = map[string]syncScene{
 	"master's dies":                 {scene{syncThree.withPriorities(1, 2), "wait 0 0 30; syncKill 0 0 30", 1, 6}, 1},
@@ -148,13 +148,6 @@ var syncScenes = map[string]syncScene{
 	"master killed":  {scene{syncThree.withPriorities(1, 9, 1), "syncKill 1 0 4; kill 0", 1, 16}, 2},
 	"master stopped": {scene{syncThree.withPriorities(1, 9, 1), "syncKill 1 0 4; stop 0", 1, 6}, 2},
 	"master demoted": {scene{syncThree.withPriorities(1, 9, 1), "syncKill 1 0 4; demote 0", 1, 6}, 2},
-
-	"beside an old slave, master's dies":  {scene{three.withConfigSync(0b010), "wait 0 0 30; syncKill 0 0 30", 1, 6}, 2},
-	"beside old slaves, master's dies":    {scene{three.withConfigSync(0b110), "wait 0 0 30; syncKill 0 0 100", 0, 3}, 0},
-	"beside an old slave, master stopped": {scene{three.withConfigSync(0b100), "syncKill 1 0 4; stop 0", 1, 6}, 2},
-	"beside an old slave, master killed": {
-		scene{three.withConfigSync(0b100).withPriorities(1, 9, 1), "syncKill 1 0 4; kill 0", 1, 16}, 1,
-	},
 }
 
 func (s syncScene) check(rules disabledRules, seeds uint64) string {
@@ -197,7 +190,7 @@ func TestConfigSyncScenesFindMissingRules(t *testing.T) {
 func drawSyncWalk(seed uint64) (c timedConfig, trace []simAct) {
 	c, walk := drawWalk(seed)
 	r := rand.New(rand.NewPCG(seed, 0x5c))
-	c = c.withConfigSync(pick(r, 0, 0, nodeSet(r.IntN(1<<simMost))))
+	c = c.withConfigSync()
 	events := strings.Fields("syncKill syncKill syncKill syncStick syncCrash syncStart syncThaw topic topic")
 	for _, a := range walk {
 		trace = append(trace, a)

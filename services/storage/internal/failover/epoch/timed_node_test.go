@@ -50,7 +50,7 @@ type process struct {
 	// hurriesUntil ends the quick heartbeats after the sign of a death.
 	hurriesUntil time.Duration
 
-	watch       *ConfigSyncWatch // nil on an old node, and without config sync
+	watch       *ConfigSyncWatch // nil without config sync
 	probedSince int              // step
 
 	writable          bool
@@ -132,7 +132,7 @@ func (n *timedNode) start() {
 	}
 	n.up, n.beats, n.e = true, make([]call, len(n.peers)), w.rules.newElector(f, n.self())
 	n.nextTick = n.clock + f.Jitter(f.HeartbeatInterval())
-	if w.configSync && !w.oldNodes.has(n.id) {
+	if w.configSync {
 		n.watch, n.probedSince = NewConfigSyncWatch(syncTimeout), w.step
 		n.watch.rules = w.rules
 	}
@@ -194,9 +194,6 @@ func (n *timedNode) heartbeats(tick bool) (observed bool) {
 			c.from, c.to, c.active, c.answered, c.sent, c.request, c.due = n, p, true, false, n.clock, r, n.w.arrival(n, p)
 		}
 		if c.active && n.w.carry(c) {
-			if n.watch == nil {
-				c.answer.Ballot.ConfigSync = SyncUnknown
-			}
 			n.e.ObservePeerAnswer(n.self(), i, n.w.origin.Add(c.sent), c.answer)
 			c.active, observed = false, true
 		}

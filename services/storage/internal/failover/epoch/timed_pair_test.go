@@ -153,11 +153,11 @@ var pairScenes = map[string]scene{
 		timedPair(), "kill 1 0 20; witness-roll-back 0 0 4; kill 0; start 1 0 60; measure; start 0", 0, 8,
 	},
 	"slave returns without the topics": {
-		timedPair().withConfigSync(0),
+		timedPair().withConfigSync(),
 		"syncKill 1; kill 1 0 20; topic 0 0 20; start 1 0 30; kill 0 0 40; measure; start 0; syncStart 1", 0, 8,
 	},
 	"slave returns with the topics": {
-		timedPair().withConfigSync(0), "kill 1 0 20; topic 0 0 20; start 1 0 30; measure; kill 0", 1, 16,
+		timedPair().withConfigSync(), "kill 1 0 20; topic 0 0 20; start 1 0 30; measure; kill 0", 1, 16,
 	},
 	"slave replaced at a new address": {
 		timedPair(), "kill 1 0 20; burst 0 200; move 1; wipe 1; measure; restart 0", 0, 14,

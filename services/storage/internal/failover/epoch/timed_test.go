@@ -70,7 +70,6 @@ type timedConfig struct {
 	repeats       int          // of requests to a witness, percent
 	configSync    bool         // see timed_configsync_test.go
 	seesDeaths    bool         // see timed_death_test.go
-	oldNodes      nodeSet      // of a version that knows nothing of config sync
 }
 
 type timedRecord struct {

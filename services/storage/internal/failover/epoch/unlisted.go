@@ -48,8 +48,7 @@ func ClaimApplies(l Lineage, r PromiseRequest) bool {
 	return c.Address != "" && (c.Epoch.Number == 0 || l.Epochs.First() == r.FirstEpoch && !l.Epochs.Has(c.Epoch))
 }
 
-// DoesNotList reports whether the peer's ha.peers lack the caller, which has this id. A peer of 0.4.0 says so only
-// by the members in its ballot.
+// DoesNotList reports whether the peer's ha.peers lack the caller, which has this id.
 func (h PeerState) DoesNotList(id int64) bool {
 	return h.CallerUnlisted || len(h.Ballot.Members) > 0 && !slices.Contains(h.Ballot.Members, id)
 }

@@ -29,7 +29,6 @@ func TestUnrelated(t *testing.T) {
 	}
 }
 
-// A master of version 0.3.0 answers every slave with its names.
 func TestASlaveDoesNotTruncateForAnotherGroup(t *testing.T) {
 	own := SlaveState{Lineage: Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}}, End: 9, FileSize: 100}
 	a := FollowAnswer{Action: ActionTruncate, Epochs: epochs.History{entryOf(2, 0, 7)}, End: 60, FileSize: 100, WritableMaster: true}

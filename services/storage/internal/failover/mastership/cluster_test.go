@@ -62,7 +62,6 @@ type node struct {
 	// beforeFollow, if set before the start, runs between the choice of an upstream and the request to it.
 	beforeFollow func()
 	promiseTakes time.Duration // until this node has the answer to its request for a promise
-	release1     atomic.Bool   // see old
 }
 
 type logWriter struct{ c *cluster }

@@ -466,11 +466,11 @@ func (n *node) Promise(ctx context.Context, addr string, p epoch.PromiseRequest)
 	if err != nil || n.lostPromise != nil && n.lostPromise(addr, p.Epoch.Number) {
 		return epoch.PeerState{}, errUnreachable
 	}
-	h, err := u.m.OnPromise(ctx, n.promiseTo(addr, p))
+	h, err := u.m.OnPromise(ctx, p)
 	if p.Epoch.Number > 0 && n.promiseTakes > 0 && !backoff.Sleep(ctx, n.promiseTakes) {
 		return epoch.PeerState{}, ctx.Err()
 	}
-	return n.stateFrom(addr, h), err
+	return h, err
 }
 
 func (n *node) RangeChecksum(ctx context.Context, addr string, from, to, blockSize int64) ([]uint32, int64, error) {
@@ -527,7 +527,7 @@ func (n *node) Follow(ctx context.Context, addr string, r epoch.FollowRequest) (
 		defer stop()
 		s.err = u.m.OnFollow(s.ctx, r, func(a epoch.FollowAnswer) error {
 			select {
-			case s.answers <- n.answerFrom(addr, a):
+			case s.answers <- a:
 				return nil
 			case <-s.ctx.Done():
 				return s.ctx.Err()

@@ -97,7 +97,7 @@ func explainWitnessError(err error) (reason, remedy string) {
 		return epoch.ReasonNoWitness,
 			"it does not accept this node: give both the same rights.keyFile (" + summarizeError(err) + ")"
 	case errdefs.ClassOf(err) == errdefs.Unimplemented:
-		return epoch.ReasonNoWitness, "it is no storage, or of an older release: correct ha.witness, or upgrade it"
+		return epoch.ReasonNoWitness, "it is no storage: correct ha.witness"
 	}
 	return epoch.ReasonNoWitness,
 		"start it, and let this node reach it, with TLS on both or on neither (" + summarizeError(err) + ")"

@@ -1,15 +1,12 @@
 package mastership_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
 // openedWith is opened with another ha.required.
@@ -117,31 +114,6 @@ func TestTwoCandidatesOfOneNumber(t *testing.T) {
 	})
 }
 
-// old reports whether the node at addr or this one is of 0.1.0. promiseTo, stateFrom and answerFrom leave out what
-// messages did not have then.
-func (n *node) old(addr string) bool { return n.release1.Load() || n.c.at(addr).release1.Load() }
-
-func (n *node) promiseTo(addr string, p epoch.PromiseRequest) epoch.PromiseRequest {
-	if n.old(addr) {
-		p.RequiredSlaves = 0
-	}
-	return p
-}
-
-func (n *node) stateFrom(addr string, h epoch.PeerState) epoch.PeerState {
-	if n.old(addr) {
-		h.RequiredSlaves, h.GroupAcks = 0, epoch.RequiredAcks{}
-	}
-	return h
-}
-
-func (n *node) answerFrom(addr string, a epoch.FollowAnswer) epoch.FollowAnswer {
-	if n.old(addr) {
-		a.GroupAcks, a.EpochHasMajority = epoch.RequiredAcks{}, false
-	}
-	return a
-}
-
 // goesBy waits until every node knows that required is in force.
 func (c *cluster) goesBy(required int) {
 	c.t.Helper()
@@ -180,31 +152,4 @@ func TestRequiredIsChangedNodeByNode(t *testing.T) {
 			c.nothingKept()
 		})
 	}
-}
-
-// TestMixedVersions: with the same ha.required on all nodes, old and new ones take over from each other; a lower one waits for the upgrade.
-func TestMixedVersions(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		c := openedWith(t, 3, 2)
-		m, old := c.nodes[0], c.nodes[2]
-		old.release1.Store(true)
-		for _, n := range []*node{old, c.nodes[1], m} {
-			n.promote(false)
-			c.sameAs(n, "base|")
-		}
-		m.configure(1)
-		wait(10 * time.Second)
-		if s := m.m.State(); s.Writable || s.Reason != epoch.ReasonRequiredChanged {
-			t.Errorf("a node of release 1 cannot know of the lower one: %+v", s)
-		}
-		_, err := m.m.Promote(t.Context(), false)
-		if e := errdefs.As(err); e == nil || !errors.Is(err, mastership.ErrNotPromoted) || !strings.Contains(e.Remedy, "node 2 runs an older version") {
-			t.Errorf("promoted: %v", err)
-		}
-		old.cleanStop()
-		old.release1.Store(false)
-		old.start()
-		c.until("open", m.isWritable)
-		c.goesBy(1)
-	})
 }

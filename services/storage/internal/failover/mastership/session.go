@@ -151,8 +151,7 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 	req := epoch.FollowRequest{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.opts.OwnAddress, DownstreamIDs: below,
 		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.ReportedFirstOffset(), FileSize: own.FileSize,
-		AnswersWithProcessID: true,
-		MaxFrame:             m.opts.MaxFrameBytes, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
+		MaxFrame: m.opts.MaxFrameBytes, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
 	}
 	var err error
 	if req.TailChecksum, req.TailSize, err = m.checksummer.sumTail(ctx, req.First, own.End); err != nil {

@@ -24,7 +24,7 @@ const (
 	reasonLostData       = "STANDBY_LOST_DATA"
 
 	remedyCannotSave     = "free some space on its disk if that is full, or else make its data directory writable"
-	remedyKeyMissing     = "upgrade it, and name the standby in its configuration as on the other machines"
+	remedyKeyMissing     = "name the standby in its configuration as on the other machines"
 	remedyArchiveDiffers = "give the standby and the nodes the same archive.url"
 	remedyUnknownStandby = "a standby has taken over, which this node's configuration does not name. Name it if this " +
 		"is one of the broker group's nodes. Any other slave copies again when the nodes have a master"

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 )
 
-// promotionSuffix names the file beside the lineage. Older releases could not read a new line in the lineage itself.
+// promotionSuffix names the file beside the lineage.
 const promotionSuffix = "-promotion"
 
 // ReadPromotionEpoch returns the number of the epoch with which the node last became master, or 0.

@@ -147,7 +147,7 @@ func (n *versionTracker) addVersionsTo(s epoch.ConfigSyncStatus) epoch.ConfigSyn
 	s.TablesBehind = n.isLocalBehind()
 	// The last changes before the storage stopped may not have been recorded, and no other node has them.
 	s.MayHaveUncopiedTables = n.local == nil && n.committed.GetUnfollowed()
-	if v := n.committed.GetVersions(); s.SettledTables == (epoch.TablesDigest{}) { // Version 0.4.0 compares only sums.
+	if v := n.committed.GetVersions(); s.SettledTables == (epoch.TablesDigest{}) { // No tables have settled yet.
 		s.SettledTables.Checksum = v.GetTopics().GetSum() + v.GetGroups().GetSum()
 		s.SettledTables.ChangeCount = v.GetTopics().GetCounter() + v.GetGroups().GetCounter()
 	}
