@@ -23,7 +23,7 @@
 //     later, and goes on past the message.
 //   - A log version is the log between two truncations. The id of the earlier truncation names it.
 //   - A correction is a verdict that sends a consumer to another offset.
-//   - An epoch is the period of one master. Version 0.3.0 is an older Tandem, which a proxy meets during an upgrade.
+//   - An epoch is the period of one master.
 //
 // # The two halves
 //
@@ -241,7 +241,7 @@
 //     that is taken for a member.
 //   - A broadcasting consumer that is not checked within [MaxAbsence] may miss a reset.
 //   - A consumer from an unknown log is believed if it is a plain one, has no delivered range, or brings an offset that
-//     its delivered range allows. A consumer at a proxy of version 0.5.0 has no delivered range.
+//     its delivered range allows.
 //   - Consumers that share saved state can be taken for each other, so the second one can miss a truncation or a reset.
 //     These are two clients with one id, the renamed broadcasting consumers of a group, and its pull consumers.
 //   - A pull consumer is not moved for a lost retry that it has stored on another connection.

@@ -31,7 +31,7 @@ func (p *Position) Handoff(now time.Time) Handoff {
 // MayAdoptHandoff reports whether a handoff could spare the consumer what an answer demands of it.
 func (p *Position) MayAdoptHandoff(a CheckAnswer) bool {
 	isUnproven := p.origin.epoch != a.validatedEpoch() || p.absence.certainty != NotAbsent
-	return a.Verdict != Stay && p.location.hasPulled && a.validatedEpoch().Known && isUnproven
+	return a.Verdict != Stay && p.location.hasPulled && isUnproven
 }
 
 // AdoptHandoff takes the place of ApplyAnswer if the consumer's pull continues exactly where a handoff ends, and that

@@ -163,19 +163,6 @@ func TestAPushConsumerThatDoesNotPullGetsANotice(t *testing.T) {
 	}
 }
 
-func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
-	p := position.New()
-	p.ObservePull(push, 100, position.OffsetLookup{}, start)
-	for i, want := range []position.State{position.Accepted, position.Moving} {
-		p.Invalidate()
-		_, checkID := p.Report()
-		p.ApplyAnswer(position.CheckAnswer{GroupOffset: 10, ResetEpoch: uint32(1 + i), FromRelease3: true}, checkID)
-		if p.State() != want {
-			t.Fatalf("answer %d: %v, want %v", i, p.State(), want)
-		}
-	}
-}
-
 func TestAPullAllocatesNothing(t *testing.T) {
 	p, offset := acceptedAt(t, push, 0), int64(0)
 	allocations := testing.AllocsPerRun(100, func() {

@@ -70,7 +70,7 @@ func (p *Position) ObserveOffsetQuery(a CheckAnswer, given int64, now time.Time)
 	p.location = queueLocation{firstUnfinished: max(given, 0), nextOffset: max(given, 0)}
 	p.origin.epoch, p.absence.certainty = a.validatedEpoch(), NotAbsent
 	p.absence.lastRequestAt, p.absence.wasSilent = now, false
-	p.checkState.verdict, p.checkState.resetEpoch, p.checkState.knowsResetEpoch = Stay, a.ResetEpoch, true
+	p.checkState.verdict, p.checkState.resetEpoch = Stay, a.ResetEpoch
 	p.Invalidate()
 }
 
@@ -188,9 +188,6 @@ func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 	p.origin.lastUsedEpoch, p.absence.certainty = validated, NotAbsent
 	p.origin.fromOtherConn = p.origin.fromOtherConn && p.offered.kind == rewindCorrection
 	p.offered, p.checkState.verdict = offeredOffset{}, Stay
-	if !validated.Known { // at a coordinator of 0.3.0, a reset from before this arrival must not move the consumer
-		p.checkState.knowsResetEpoch = false
-	}
 	p.Invalidate()
 }
 

@@ -66,7 +66,6 @@ func TestANameThatIsNotTheNodes(t *testing.T) {
 func TestAStorageWithoutTheTopicTableIsReported(t *testing.T) {
 	t.Parallel()
 	storage := clienttest.Start(t, clienttest.Options{Slave: true})
-	// The fake counts as a node of an old release, beside which the shared group would refuse other tests' lite topics.
 	r := newRigAt(t, ownGroup(t), "", func(c *Config) { c.Storages = append(slices.Clone(c.Storages), storage.Addr()) })
 	r.awaitMetric("proxy_storages_without_topic_table", 1)
 	storage.OnStatus(func(s *storagev1.StatusResponse) { s.TopicTable = &storagev1.TopicTableStatus{Known: true} })

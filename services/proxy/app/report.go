@@ -55,7 +55,8 @@ func (f *classicFront) reportTo(
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
 			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.NameServer().ProxiesInClientRoutes(),
-			Networks: networksOf(env.Machine), SpreadsBrokerGroups: true,
+			Networks:            networksOf(env.Machine),
+			SpreadsBrokerGroups: true, // Version 0.9.0 reads it.
 		}
 		for _, port := range slices.Concat(allPorts(main, f.ports), f.vip.listening()) {
 			access.Ports = append(access.Ports, &clusterv1.ClassicPort{Listen: port.Addr().String(), BrokerName: port.BrokerName})

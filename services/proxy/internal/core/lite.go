@@ -349,7 +349,7 @@ func (m *LiteMember) receive(
 		if err != nil {
 			return nil, err
 		}
-		m.lose(b, m.withoutRegained(b, batch.LostLiteTopics))
+		m.lose(b, m.withoutRegained(batch.LostLiteTopics))
 		// A call that has begun during an outage ends at the returning coordinator, whatever others have done there.
 		isInformed := request.LiteToken != 0 && m.token(b) != 0 &&
 			(len(t.QueueDatas) == 1 || asked.After(b.LongOutageEndedAt()))

@@ -20,7 +20,6 @@ type liteLink struct {
 	backlog map[string]owedChange
 	// mayLackCopy says that the record, or the next coordinator's record, may lack more than the backlog.
 	mayLackCopy bool
-	isRelease5  bool      // such a coordinator saves no change before its answer, and has no WatchLite
 	replaced    time.Time // when the lite topics there were last replaced as a whole
 }
 
@@ -88,9 +87,9 @@ func (m *LiteMember) noteDelivery(b *route.Broker, change *coordinator.LiteChang
 	note(change.GetRemove(), owedRemoval)
 }
 
-// isSettled reports whether a change needs no place in the backlog. The successor of 0.5.0 gets the whole copy.
+// isSettled reports whether a change needs no place in the backlog.
 func isSettled(result *coordinator.LiteResult) bool {
-	return result.GetToken() != 0 && (result.Safe == nil || result.GetSafe())
+	return result.GetToken() != 0 && result.GetSafe()
 }
 
 // answered takes the result of a call, which is nil if that has failed. hasAll says that the call had all of the copy.
@@ -126,7 +125,7 @@ func isSameRecord(a, b uint64) bool { return a != 0 && a>>32 == b>>32 }
 // takeAnswer takes the answer of a master.
 func (l *liteLink) takeAnswer(result *coordinator.LiteResult, hasAll bool) {
 	isNew := !isSameRecord(l.token, result.GetToken())
-	l.token, l.isRelease5 = result.GetToken(), result.Safe == nil
+	l.token = result.GetToken()
 	switch {
 	case hasAll:
 		l.mayLackCopy = !result.GetSafe()

@@ -59,7 +59,7 @@ func (w *lossWatch) run(ctx context.Context) {
 		}
 		if Outage(err) {
 			backoff.Sleep(ctx, rejoinEvery)
-		} else if err != nil { // The coordinator is of 0.5.0, or the group is no longer bound.
+		} else if err != nil { // The group is no longer bound.
 			backoff.Sleep(ctx, watchSurvey)
 		}
 	}
@@ -118,12 +118,10 @@ func (m *LiteMember) lose(at *route.Broker, names []string) {
 
 // withoutRegained leaves out the lite topics that the member has just subscribed to, as the answer to a receive may be
 // older than that. If they are lost again, the member's watch says so.
-func (m *LiteMember) withoutRegained(at *route.Broker, lost []string) []string {
+func (m *LiteMember) withoutRegained(lost []string) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.DeleteFunc(lost, func(name string) bool {
-		return !m.link(at).isRelease5 && time.Since(m.changed[name]) <= overtakeTime
-	})
+	return slices.DeleteFunc(lost, func(name string) bool { return time.Since(m.changed[name]) <= overtakeTime })
 }
 
 // dropLost takes lost lite topics out of the copy, and returns the ones that are news. The other broker groups may have

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// pushSuffix ends the receipt handle of a push consumer. Proxies of 0.4.0 take it for a part of the traceparent.
+// pushSuffix ends the receipt handle of a push consumer.
 const pushSuffix = "/push"
 
 // receipt is a receipt handle: BROKER/HANDLE, then /TRACEPARENT of the delivery where its trace is recorded, and then

@@ -105,8 +105,9 @@ func (a *Announcer) SharesRoutes() bool { return a.effectiveRouteMode() == Route
 func (a *Announcer) OwnReport() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.ReportedHost(), Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
-		Draining: a.draining.Load(), KnowsLiteTopics: true, RightsMode: a.RightsMode,
+		Draining: a.draining.Load(), RightsMode: a.RightsMode,
 		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.InProcessStorageNode),
+		KnowsLiteTopics: true, // Version 0.9.0 reads it.
 	}
 	if p.Classic != nil {
 		p.Classic.Routes, p.Classic.Ready = a.effectiveRouteMode(), a.CheckReady(context.Background()) == nil
@@ -138,7 +139,7 @@ func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 }
 
 // Run reports to each config sync node until ctx ends, and then reports that the proxy stops. Failures are not logged:
-// the polls report a node that is away, and one of 0.2.0 lacks the call.
+// the polls report a node that is away.
 func (a *Announcer) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	a.cachedClassicPorts.Store(a.DescribeClassicPorts())

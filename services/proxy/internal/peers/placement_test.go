@@ -109,7 +109,7 @@ func TestTheAddressInARoute(t *testing.T) {
 		{"a further port only here", itself, func(s *scene) { listen(9876, "", s.self); s.at("10.0.0.1:9876") }},
 		{"the VIP port", master, func(s *scene) { s.NeedsVIPChannel = true; listen(8079, "", s.master) }},
 		{"no VIP port", itself, func(s *scene) { s.NeedsVIPChannel = true }},
-		{"release 5", itself, func(s *scene) { s.master.Classic = nil }},
+		{"not started", itself, func(s *scene) { s.master.Classic = nil }},
 		{"local routes here", itself, func(s *scene) { s.self.Classic.Routes = local }},
 		{"local routes there", itself, func(s *scene) { s.master.Classic.Routes = local }},
 		{"other settings", itself, func(s *scene) { s.self.Classic.Settings = "x" }},

@@ -18,7 +18,6 @@ func TestFewSourcesCoverAllProxies(t *testing.T) {
 	}
 	usual, other, frozen, down := hearing(1), hearing(2), hearing(3), registryState{}
 	frozen.roundBegan = time.Now().Add(-route.HeartbeatInterval)
-	release7 := registryState{lastAnswer: &clusterv1.AnnounceResponse{}}
 	for name, tc := range map[string]struct {
 		nodes []registryState
 		want  string
@@ -27,7 +26,6 @@ func TestFewSourcesCoverAllProxies(t *testing.T) {
 		"none has answered yet": {[]registryState{down, down, down, down}, "012"},
 		"some have failed":      {[]registryState{down, frozen, usual, usual, usual, usual}, "234"},
 		"a partition":           {[]registryState{usual, usual, usual, usual, other, other}, "0124"},
-		"an upgrade":            {[]registryState{usual, usual, usual, release7, usual, release7}, "01235"},
 	} {
 		var nodes []*registry
 		for i, state := range tc.nodes {
@@ -56,32 +54,28 @@ func TestContentsAreKeptWhileNodesListThem(t *testing.T) {
 }
 
 func TestANewBrokerGroupHidesNoProxy(t *testing.T) {
-	for _, described := range []*clusterv1.Node{{}, nil} { // A node of 0.7.0 gives no node and no digest.
-		var nodes []*registry
-		for _, proxies := range []string{"p", "pqr"} {
-			group, answer := &route.Broker{Name: proxies}, &clusterv1.AnnounceResponse{Node: described}
-			if described != nil {
-				answer.ReportersDigest = uint64(len(proxies))
-			}
-			for range 3 {
-				nodes = append(nodes, &registry{broker: group, known: registryState{lastAnswer: answer}})
-			}
+	var nodes []*registry
+	for _, proxies := range []string{"p", "pqr"} {
+		group := &route.Broker{Name: proxies}
+		answer := &clusterv1.AnnounceResponse{Node: &clusterv1.Node{}, ReportersDigest: uint64(len(proxies))}
+		for range 3 {
+			nodes = append(nodes, &registry{broker: group, known: registryState{lastAnswer: answer}})
 		}
-		calls := 0
-		got, ok := mergeReports(nodes, func(r *registry) (reports []datedReport, _ error) {
-			calls++
-			for _, host := range r.broker.Name {
-				reports = append(reports, datedReport{&clusterv1.Proxy{Host: string(host)}, time.Now()})
-			}
-			return reports, nil
-		})
-		if !ok || len(got) != 3 || calls != 2 {
-			t.Errorf("%d calls have found %v", calls, got)
+	}
+	calls := 0
+	got, ok := mergeReports(nodes, func(r *registry) (reports []datedReport, _ error) {
+		calls++
+		for _, host := range r.broker.Name {
+			reports = append(reports, datedReport{&clusterv1.Proxy{Host: string(host)}, time.Now()})
 		}
-		calls = 0
-		_, ok = mergeReports(nodes, func(*registry) ([]datedReport, error) { calls++; return nil, context.DeadlineExceeded })
-		if ok || calls != sourceCount {
-			t.Errorf("an isolated proxy has made %d calls; success: %t", calls, ok)
-		}
+		return reports, nil
+	})
+	if !ok || len(got) != 3 || calls != 2 {
+		t.Errorf("%d calls have found %v", calls, got)
+	}
+	calls = 0
+	_, ok = mergeReports(nodes, func(*registry) ([]datedReport, error) { calls++; return nil, context.DeadlineExceeded })
+	if ok || calls != sourceCount {
+		t.Errorf("an isolated proxy has made %d calls; success: %t", calls, ok)
 	}
 }

@@ -1,7 +1,6 @@
 package peers
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -86,34 +85,6 @@ func TestMastersOutrankTheSpreading(t *testing.T) {
 	for client := range byte(20) {
 		if route := agreedRoute(t, all, client); route[0] != 1 || route[2] != 1 {
 			t.Fatalf("client %d gets the route %v", client, route)
-		}
-	}
-}
-
-func TestRoutesAgreeWithAProxyOfRelease7(t *testing.T) {
-	all := proxiesOfGroups(3, 4)
-	all[1].Classic.SpreadsBrokerGroups, all[2].Classic.SpreadsBrokerGroups = false, false
-	for client := range byte(40) {
-		for g, got := range agreedRoute(t, all, client) {
-			draw := func(proxy int) []byte {
-				sum := sha256.Sum256(append(clientIP(client).AsSlice(), addressOfGroup(proxy, g)...))
-				return sum[:]
-			}
-			want := slices.MaxFunc([]int{0, 1, 2}, func(a, b int) int { return slices.Compare(draw(a), draw(b)) })
-			if got != want {
-				t.Fatalf("client %d gets proxy %d for broker group %d, and proxy %d from 0.7.0", client, got, g, want)
-			}
-		}
-	}
-}
-
-func TestAStoppingProxyOfRelease7StillPreventsTheSpreading(t *testing.T) {
-	all := proxiesOfGroups(3, 4)
-	all[2].Classic.SpreadsBrokerGroups, all[2].Draining = false, true
-	for _, stopped := range []bool{false, true} {
-		all[2].Stopped = stopped
-		if got := NewView(all[0], all[1:]).maySpread; got != stopped {
-			t.Errorf("it has stopped: %t; the others spread: %t", stopped, got)
 		}
 	}
 }

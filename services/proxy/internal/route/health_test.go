@@ -19,8 +19,6 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
@@ -36,10 +34,10 @@ type idleMaster struct {
 	calls           atomic.Int64
 	ended           <-chan struct{}
 
-	isRelease7, hasReport atomic.Bool
-	fullReports           atomic.Int64
-	isFar, knowsOfStop    atomic.Bool
-	proxy                 *peers.Announcer
+	hasReport          atomic.Bool
+	fullReports        atomic.Int64
+	isFar, knowsOfStop atomic.Bool
+	proxy              *peers.Announcer
 }
 
 func (m *idleMaster) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -93,12 +91,7 @@ func (m *idleMaster) takeReport(s grpc.ServerStream) error {
 		backoff.Sleep(s.Context(), farRound)
 	}
 	resp := &clusterv1.AnnounceResponse{Node: &clusterv1.Node{Master: !m.demoted.Load()}}
-	switch {
-	case m.isRelease7.Load() && req.GetProxy() == nil:
-		return grpcx.ToStatus(errdefs.Invalid("proxy.listen", "is empty"))
-	case m.isRelease7.Load():
-		resp.Node = nil
-	case m.hasReport.Load():
+	if m.hasReport.Load() {
 		resp.Digest = 7
 	}
 	return s.SendMsg(resp)
@@ -166,10 +159,6 @@ func TestAReportIsSentInFullOnlyToANodeThatLacksIt(t *testing.T) {
 		m.hasReport.Store(false)
 		// The proxy also asks once whether a twin's report has taken the place of its own.
 		expect("after the node's restart", 1, 2*rounds+2)
-		m.isRelease7.Store(true)
-		expect("after the node's downgrade", rounds, 2*rounds+2)
-		m.isRelease7.Store(false)
-		expect("after the node's upgrade", 1, 2*rounds)
 	})
 }
 

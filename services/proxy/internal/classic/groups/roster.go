@@ -127,7 +127,7 @@ func (s *Service) rosterOf(name string) (found *groupRoster, from *brokers.Broke
 		case r == nil:
 		case r.streamEndedAt.IsZero():
 			return r, b
-		case from == nil && time.Since(r.streamEndedAt) < rosterLifetime: // a coordinator of 0.5.0 never replaces it
+		case from == nil && time.Since(r.streamEndedAt) < rosterLifetime:
 			found, from = r, b
 		}
 	}

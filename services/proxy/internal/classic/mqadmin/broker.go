@@ -60,7 +60,7 @@ func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) 
 	if active && len(brokers) == 1 {
 		err := addCommitLogStats(ctx, brokers[0], table)
 		if err == nil {
-			err = ignoreUnsupported(addTrafficStats(ctx, brokers[0], table))
+			err = ignoreUncounted(addTrafficStats(ctx, brokers[0], table))
 		}
 		active = err == nil
 		r.LogFailure("RuntimeInfo", err)

@@ -253,7 +253,7 @@ func fillLastStoreTimes(ctx context.Context, b *broker, rows []queueProgress) er
 		}
 		resp, err := brokers.AskMaster(ctx, b, ask)
 		if err != nil {
-			return ignoreUnsupported(err)
+			return err
 		}
 		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
 			part[i].LastConsumedStoreTime = head.GetStoreTimestamp()

@@ -30,9 +30,9 @@ func getTraffic(
 	})
 }
 
-// ignoreUnsupported drops the error of a storage whose release counts no traffic, or that counts too many names.
-func ignoreUnsupported(err error) error {
-	if errdefs.ClassOf(err) == errdefs.Unimplemented || errdefs.ReasonOf(err) == "TRAFFIC_NOT_COUNTED" {
+// ignoreUncounted drops the error of a storage that counts too many names.
+func ignoreUncounted(err error) error {
+	if errdefs.ReasonOf(err) == "TRAFFIC_NOT_COUNTED" {
 		return nil
 	}
 	return err
@@ -97,7 +97,7 @@ func meanMessageRate(
 ) (float64, error) {
 	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
 		t, err := getTraffic(ctx, b, kind, topic, group)
-		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), ignoreUnsupported(err)
+		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), ignoreUncounted(err)
 	})
 	if err := cmp.Or(errs...); err != nil {
 		return 0, err

@@ -107,8 +107,7 @@ func (s *Service) queryCursors(ctx context.Context, question cursorQuery) []curs
 	ctx, cancel := context.WithTimeout(ctx, cursorQueryTimeout)
 	defer cancel()
 	body, _ := json.Marshal(question) // Strings and numbers cannot fail.
-	// A proxy of 0.5.0 takes every question for a producer query. It stays silent, as it lists no inner producers.
-	header := &frame.Command{Code: CursorQueryCode, Fields: map[string]string{"producerGroup": wire.InnerProducerGroup}}
+	header := &frame.Command{Code: CursorQueryCode}
 	answers, done, err := s.clients.AskOtherProxies(ctx, through, "", transport.Frame{Command: header, Body: body})
 	defer done()
 	for ; others > 0 && err == nil; others-- {
