@@ -51,12 +51,12 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	return st, nodes.Explain(err, a.n.Addr)
 }
 
-// Clock returns the current time on the node's clock. It returns the zero time if the node runs version 0.5.0 or older.
+// Clock returns the current time on the node's clock.
 func (a *Admin) Clock(ctx context.Context) (time.Time, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
 	st, err := a.n.Admin.Status(ctx, &storagev1.StatusRequest{WithClock: true})
-	if st.GetClock() == nil {
+	if err != nil {
 		return time.Time{}, nodes.Explain(err, a.n.Addr)
 	}
 	return st.GetClock().AsTime(), nil

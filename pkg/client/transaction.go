@@ -59,19 +59,6 @@ func (p *Producer) EndTransaction(ctx context.Context, group, transactionID stri
 	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d})
 }
 
-// EndTransactionOn is like EndTransaction, but fails with TRANSACTION_NOT_FOUND unless the transaction's message was
-// sent to the given topic. It is for a proxy that ends a transaction for a client, and has checked that client's
-// permission only for this topic.
-func (p *Producer) EndTransactionOn(ctx context.Context, topic, group, transactionID string, d Decision) error {
-	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d, Topic: topic})
-}
-
-// EndTransactionAt is like EndTransaction, but identifies the transaction by the Offset and the MessageId in the result
-// of PutHalf instead of a transaction id.
-func (p *Producer) EndTransactionAt(ctx context.Context, group string, offset int64, id string, d Decision) error {
-	return p.End(ctx, &Ending{Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: d})
-}
-
 // Ending is the request of Producer.End. It identifies a transaction, and says whether to commit it or roll it back.
 type Ending = storagev1.EndTransactionRequest
 

@@ -9,7 +9,7 @@ import (
 const forMasterKey = "tandem-for-master"
 
 // ForMaster marks the reads of a context as meant for the master. A config sync node that is none refuses them with
-// NOT_MASTER; one of version 0.4.0 or older ignores the mark.
+// NOT_MASTER.
 func ForMaster(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, forMasterKey, "true")
 }

@@ -35,7 +35,7 @@ type addressHealth struct {
 	advertised string
 }
 
-// Check leaves another node's address to the health service, which answers NotFound, as older servers do.
+// Check leaves another node's address to the health service, which answers NotFound.
 func (h addressHealth) Check(
 	ctx context.Context, r *healthpb.HealthCheckRequest,
 ) (*healthpb.HealthCheckResponse, error) {

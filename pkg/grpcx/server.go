@@ -110,10 +110,6 @@ type ServerOptions struct {
 	Direct string
 	// Network is that of the server's process, in which Direct counts; nil: the running program's.
 	Network *network.Network
-	// Uncopied has no effect.
-	//
-	// Deprecated: gRPC encodes all messages. Use Enter to pass Go values within a process.
-	Uncopied []string
 	// MemoryLimit is the server's part of the process's memory limit, bytes; 0: all of it.
 	MemoryLimit int64
 	// Guard checks the callers of all services but health, also those in its process; nil: no caller is checked.

@@ -20,23 +20,20 @@ func TestTheVersionOfABuild(t *testing.T) {
 	}
 }
 
-func TestOlderReleasesGetTheirNumber(t *testing.T) {
-	for reported, want := range map[string]string{
-		"495fd2d":        "0.1.0+495fd2dd",
-		"a6b26c9":        "0.2.0+a6b26c90",
-		"49120c69":       "0.3.0+49120c69",
-		"07bc0d2e":       "0.4.0+07bc0d2e",
-		"07bc0d2e-dirty": "0.4.0+07bc0d2e.dirty",
-		"v0.0.0-20260101000000-07bc0d2e8f66 07bc0d2e8f66 go1.26.0":       "0.4.0+07bc0d2e",
-		"v0.0.0-20260101000000-07bc0d2e8f66+dirty 07bc0d2e8f66 go1.26.0": "0.4.0+07bc0d2e.dirty",
+func TestIsBelowFloor(t *testing.T) {
+	for _, reported := range []string{
+		"0.8.0", "0.5.0+f33716d1", "0.8.12+1a2b3c4d.dirty", "v0.8.0", "", "495fd2d", "49120c69", "07bc0d2e-dirty",
+		"v0.0.0-20260101000000-07bc0d2e8f66+dirty 07bc0d2e8f66 go1.26.0", "(devel) go1.26.0",
 	} {
-		if got := Numbered(reported); got != want {
-			t.Errorf("%q: got %q, want %q", reported, got, want)
+		if !IsBelowFloor(reported) {
+			t.Errorf("%q is not below the floor", reported)
 		}
 	}
-	for _, reported := range []string{"", "0", "07bc0d", "07bc0d2f", "dev", "(devel) go1.26.0", "0.5.0+07bc0d2e"} {
-		if got := Numbered(reported); got != reported {
-			t.Errorf("%q became %q", reported, got)
+	for _, reported := range []string{
+		Floor, Number, Current(), "0.9.0+7c387213", "0.10.0", "0.10.0+1a2b3c4d.dirty", "0.10.0-rc1", "1.0.0", "dev", "test",
+	} {
+		if IsBelowFloor(reported) {
+			t.Errorf("%q is below the floor", reported)
 		}
 	}
 }

@@ -91,7 +91,11 @@ func (s *stage) choresAt(c *admin.Cluster) []chore {
 		}},
 		{"lag", func() error {
 			rows, err := c.Lag(ctx, "", "")
-			return expect(len(admin.SumLag(rows)), (*topicCount+behindGroups)*s.Layout.Groups, err)
+			sums := slices.CompactFunc(rows, func(a, b admin.In[*config.Lag]) bool {
+				return a.Broker == b.Broker && a.Value.GetTopic() == b.Value.GetTopic() &&
+					a.Value.GetGroup() == b.Value.GetGroup()
+			})
+			return expect(len(sums), (*topicCount+behindGroups)*s.Layout.Groups, err)
 		}},
 		{"list topics", func() error { return errorOf(c.Topics(ctx, "")) }},
 		{"describe a group", func() error { return errorOf(c.DescribeGroup(ctx, "group-0")) }},

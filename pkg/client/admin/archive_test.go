@@ -16,7 +16,7 @@ import (
 func archivingScene() *scene {
 	c := newScene(3)
 	for _, v := range c.storages {
-		v.Status.Version, v.Status.Archive = "0.5.0+f33716d1", &storagev1.ArchiveStatus{Url: "s3://b/p"}
+		v.Status.Archive = &storagev1.ArchiveStatus{Url: "s3://b/p"}
 	}
 	c.master().Archive.Uploads = true
 	return c
@@ -103,10 +103,6 @@ func TestProblemsOfAnArchive(t *testing.T) {
 			}
 			c.master().PastFailure = &storagev1.ArchiveFailure{Reason: "ARCHIVE_NEEDED", Message: "why"}
 		}, false, master + "why: ARCHIVE_NEEDED."},
-		"release 4": {
-			func(c *scene) { c.storages[1].Status.Archive, c.storages[1].Status.Version = nil, "07bc0d2e" }, false,
-			group + "the group has an archive, but version 0.4.0 or older runs on mq-1:10911" + effect + "ARCHIVE_NOT_SUPPORTED.",
-		},
 		"another one": {
 			func(c *scene) { c.storages[2].Status.Archive.Url = "s3://c" }, false,
 			group + "the group's archive is s3://b/p, but mq-2:10911 uses s3://c; a failover would split the archive: " +

@@ -30,7 +30,7 @@ func newScene(nodes int) *scene {
 	for i := range nodes {
 		host := fmt.Sprint("mq-", i)
 		st := &client.NodeStatus{
-			BrokerName: "a", NodeId: int64(i), Role: storagev1.Role_ROLE_SLAVE, Whole: true,
+			BrokerName: "a", NodeId: int64(i), Role: storagev1.Role_ROLE_SLAVE, Whole: true, Version: "test",
 			Failover: &storagev1.FailoverStatus{GroupReady: true},
 			Upstream: &storagev1.UpstreamStatus{Address: "mq-0:10911", State: storagev1.LinkState_LINK_STATE_IN_SYNC},
 		}

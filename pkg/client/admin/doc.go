@@ -8,5 +8,5 @@
 // them. Changes can be repeated: a broker group that has the change already counts as done.
 //
 // What this package does not do: a change is not atomic across broker groups, and none is taken back when another
-// group fails. Nodes of 0.1.0 and 0.2.0 do not name their peers, and their proxies do not name their broker groups.
+// group fails.
 package admin

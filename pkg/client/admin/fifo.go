@@ -23,7 +23,7 @@ var ErrFIFOLag = errdefs.New(errdefs.FailedPrecondition, "FIFO_HAS_LAG", "messag
 // Bits of a topic's permission.
 const permWrite, permRead = 2, 4
 
-// isFIFO includes parent topics, because proxies of version 0.5.0 move lite topics when the parent's queues change.
+// isFIFO includes parent topics, because each of their lite topics is ordered too.
 func isFIFO(t *config.Topic) bool {
 	return typeOf(t) == rocketmq.TypeFIFO || isLiteParent(t)
 }
@@ -166,9 +166,8 @@ func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, top
 
 // parentRemedy does not advise skipping messages, because a forced change leaves them all to their lite groups.
 const parentRemedy = "force the change if only lite groups read the topic: they lose no message. The order holds " +
-	"too, unless a proxy of version 0.5.0 or older runs, or messages wait in a broker group that stops taking sends. " +
-	"Otherwise pause the producers, and let the groups read the messages first, also in lite topics without a " +
-	"subscriber"
+	"too, unless messages wait in a broker group that stops taking sends. Otherwise pause the producers, and let the " +
+	"groups read the messages first, also in lite topics without a subscriber"
 
 // Waiting is messages of a topic that a consumer group has not finished.
 type Waiting struct {

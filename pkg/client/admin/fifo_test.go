@@ -58,17 +58,6 @@ func TestAGroupWithoutOffsetsHereHasAllBeforeIt(t *testing.T) {
 	}
 }
 
-func TestRemovedUnread(t *testing.T) {
-	if got := removedUnread(&config.Lag{Offset: 12, MinOffset: 10, Removed: 4}); got != 4 {
-		t.Errorf("%d of 4 that the node has counted", got)
-	}
-	for offset, want := range map[int64]int64{-1: 0, 0: 10, 7: 3, 12: 0} {
-		if got := removedUnread(&config.Lag{Offset: offset, MinOffset: 10}); got != want {
-			t.Errorf("at offset %d: %d, want %d", offset, got, want)
-		}
-	}
-}
-
 func TestEachLiteGroupIsOwedTheLiteTopicsThatItHasNotRead(t *testing.T) {
 	row := func(group string, lag, unsubscribed int64) *config.Lag {
 		lite := &configsyncv1.LiteLag{UnsubscribedMessages: unsubscribed}

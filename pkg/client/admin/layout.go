@@ -46,7 +46,7 @@ func idOf(said *clusterv1.DescribeResponse) groupID {
 	return groupID{said.GetNode().GetCluster(), said.GetNode().GetBrokerName()}
 }
 
-// sameNode reports whether two answers come from one process. Nodes of versions 0.1.0 and 0.2.0 have only their id.
+// sameNode reports whether two answers come from one process.
 func sameNode(a, b *clusterv1.DescribeResponse) bool {
 	return a != nil && b != nil && a.GetKind() == b.GetKind() && idOf(a) == idOf(b) &&
 		a.GetNode().GetNodeId() == b.GetNode().GetNodeId() &&

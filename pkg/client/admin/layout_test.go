@@ -60,14 +60,6 @@ func (w world) withoutProxies() world {
 	return w.down("p")
 }
 
-// released leaves what the status of a node of version 0.2.0 says.
-func (w world) released() world {
-	for _, said := range w.withoutProxies() {
-		said.Node.Address, said.Node.Peers = "", nil
-	}
-	return w
-}
-
 // discover is Discover without a network.
 func (w world) discover(t *testing.T, addresses string, o Options) Layout {
 	t.Helper()
@@ -138,11 +130,6 @@ func TestLayout(t *testing.T) {
 		"mapped, behind a proxy": {mapped(), "p:3 m:1 n:1", "cluster [{a [m:1] []} {b [n:1] []}]", Options{}},
 		"a peer of another group": {
 			twoGroups().alias("a0:1", "b0:1"), "a1:1", "[{a [a1:1] [a1:2 a0:2]}]", Options{},
-		},
-		"release 2":             {twoGroups().released(), "a0:1", "[{a [a0:1] [a0:2]}]", Options{}},
-		"release 2, a dead one": {twoGroups().released().down("a0"), "a0:1 a1:1", "[{a [a0:1 a1:1] [a1:2]}]", Options{}},
-		"release 2, two groups": {
-			twoGroups().released(), "a0:2 b1:2", "cluster [{a [a0:1] [a0:2]} {b [b1:1] [b1:2]}]", Options{},
 		},
 	} {
 		if got := outline(tc.world.discover(t, tc.given, tc.o)); got != tc.want {

@@ -66,19 +66,6 @@ type LagSum struct {
 	RetriesUnknown bool `json:"retriesUnknown,omitempty"`
 }
 
-// SumLag adds up the rows of Lag by topic, consumer group and broker group.
-func SumLag(rows []In[*config.Lag]) (sums []In[LagSum]) {
-	for _, row := range rows {
-		l, last := row.Value, len(sums)-1
-		if last < 0 || sums[last].Broker != row.Broker ||
-			sums[last].Value.Topic != l.GetTopic() || sums[last].Value.Group != l.GetGroup() {
-			sums, last = append(sums, In[LagSum]{row.Broker, LagSum{Topic: l.GetTopic(), Group: l.GetGroup()}}), last+1
-		}
-		sums[last].Value = sums[last].Value.Plus(l)
-	}
-	return sums
-}
-
 // Plus returns the sum with one more row. The names stay as they are. What is left in a topic that the group's running
 // members have dropped is no lag.
 func (s LagSum) Plus(row *config.Lag) LagSum {
@@ -100,7 +87,7 @@ func (s LagSum) Plus(row *config.Lag) LagSum {
 	s.Queues, s.Lag, s.Most = s.Queues+queues, s.Lag+row.GetLag(), max(s.Most, most)
 	s.WaitingRetries += row.GetRetries().GetMessages()
 	s.RetriesUnknown = s.RetriesUnknown || row.GetRetries().GetUnknown()
-	s.Removed += removedUnread(row)
+	s.Removed += row.GetRemoved()
 	if row.GetHidden() {
 		s.Hidden += row.GetLag()
 	}
@@ -118,13 +105,4 @@ func (c *Cluster) Queues(ctx context.Context, topic string) ([]In[*client.Queue]
 		}
 		return s.Reader().Queues(ctx, topic)
 	})
-}
-
-// removedUnread counts the messages that retention has taken from a group. A node of version 0.2.0 does not count them;
-// then they are those between the group's offset, if it has one, and the first of the queue.
-func removedUnread(l *config.Lag) int64 {
-	if l.GetRemoved() > 0 || l.GetOffset() < 0 {
-		return l.GetRemoved()
-	}
-	return max(l.GetMinOffset()-l.GetOffset(), 0)
 }

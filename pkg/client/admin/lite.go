@@ -85,12 +85,6 @@ func SumLiteLag(rows []In[*config.Lag], at time.Time) map[string]*LiteLag {
 	return all
 }
 
-// LiteTopicOffsets lists where a lite group, or each for "", stands in one lite topic of a parent topic. A group that
-// has neither an offset nor a subscriber there has no row.
-func (c *Cluster) LiteTopicOffsets(ctx context.Context, group, parent, name string) ([]In[*config.Lag], error) {
-	return c.allLag(ctx, LagFilter{Group: group, Topic: parent, LiteTopic: name, CommittedOnly: true})
-}
-
 // CountLiteTopics returns how many lite topics a parent topic has in the broker groups that answer.
 func (c *Cluster) CountLiteTopics(ctx context.Context, parent string) (sum int64, _ error) {
 	counts, err := Each(ctx, c, func(ctx context.Context, b *Broker) (int64, error) {

@@ -159,7 +159,7 @@ func (b *BrokerStatus) besideLiveConfigSync(storage string) bool {
 
 func (b *BrokerStatus) besideLiveStorage(configSync string) bool {
 	return slices.ContainsFunc(b.Storages, func(v StorageStatus) bool {
-		return diagnosis.ConfigSyncOf(v.Status).GetAddress() == configSync
+		return v.Status.GetConfigSync().GetAddress() == configSync
 	})
 }
 

@@ -38,9 +38,6 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		for _, f := range g.Findings {
 			s.finding(groupEffect, f.Code, b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
 		}
-		for _, f := range g.Dedup {
-			s.fault(f.Code, b.Name, "", f.Reason, f.Remedy)
-		}
 		for _, f := range g.Archive {
 			s.fault(f.Code, b.Name, "", f.Reason, f.Remedy)
 			s.Problems[len(s.Problems)-1].Notice = g.Restarts

@@ -36,8 +36,7 @@ func TestProblemsWithWindows(t *testing.T) {
 	}
 	master := func(d *dedup) diagnosis.Storage { return node("a:1", storagev1.Role_ROLE_ASYNC_MASTER, d) }
 	slave := func(d *dedup) diagnosis.Storage { return node("b:1", storagev1.Role_ROLE_SLAVE, d) }
-	window, foreign := &dedup{Topics: 1}, slave(nil)
-	foreign.Status.BrokerName = "b"
+	window := &dedup{Topics: 1}
 	short := &dedup{
 		Topics: 1, LongestWindow: durationpb.New(time.Hour), ShortenedTo: durationpb.New(40 * time.Second),
 		MemoryLimit: 1 << 20,
@@ -47,14 +46,10 @@ func TestProblemsWithWindows(t *testing.T) {
 		healthy        bool
 		reason, remedy string // of the only problem or notice
 	}{
-		"all obey":            {master(window), slave(window), true, "", ""},
-		"old, without window": {master(&dedup{}), slave(nil), true, "", ""},
-		"a witness":           {master(window), node("w:1", storagev1.Role_ROLE_WITNESS, nil), true, "", ""},
-		"of another group":    {master(window), foreign, true, "", ""},
-		"building":            {master(window), slave(&dedup{Topics: 1, Building: true}), true, "still reading", "none"},
-		"an old slave":        {master(window), slave(nil), false, "b:1 runs version 0.3.0", "upgrade"},
-		"an old master":       {master(nil), slave(window), false, "a:1 runs version 0.3.0", "upgrade"},
-		"shortened":           {master(short), slave(window), false, "for 40s instead of 1h0m", "raise dedupMemory"},
+		"all obey":  {master(window), slave(window), true, "", ""},
+		"a witness": {master(window), node("w:1", storagev1.Role_ROLE_WITNESS, nil), true, "", ""},
+		"building":  {master(window), slave(&dedup{Topics: 1, Building: true}), true, "still reading", "none"},
+		"shortened": {master(short), slave(window), false, "for 40s instead of 1h0m", "raise dedupMemory"},
 	} {
 		s, b, storages := &Status{}, &BrokerStatus{}, []diagnosis.Storage{tc.a, tc.b}
 		b.outline(storages)

@@ -29,12 +29,9 @@ func (s *Status) adviseOnRoutes() {
 	}
 }
 
-// wouldGainBySharedRoutes reports whether all proxies are upgraded, and one that lacks the key classic.routes could
-// send its clients to another one.
+// wouldGainBySharedRoutes reports whether a proxy that lacks the key classic.routes could send its clients to another
+// one.
 func wouldGainBySharedRoutes(proxies []ProxyStatus) bool {
-	if slices.ContainsFunc(proxies, func(p ProxyStatus) bool { return p.Report.GetClassic() == nil }) {
-		return false
-	}
 	isBalanced := func(a, b *clusterv1.Route) bool {
 		return a.GetAdvertised() && a.GetClassicAddress() == b.GetClassicAddress()
 	}

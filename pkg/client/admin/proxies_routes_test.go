@@ -23,8 +23,6 @@ func TestSharedRoutesAreAdvisedOnlyWhereTheyHelp(t *testing.T) {
 	member, standby := at("10.0.0.1/24", ""), at("10.0.1.1/24", "")
 	member.Report.Node = &clusterv1.Node{Address: "a", Peers: []string{"a"}}
 	standby.Report.Node = &clusterv1.Node{Address: "b", Peers: []string{"a", "b"}}
-	old := proxy(upgraded, "")
-	old.Report.Classic = nil
 	for name, tc := range map[string]struct {
 		proxies []ProxyStatus
 		notices int
@@ -35,7 +33,6 @@ func TestSharedRoutesAreAdvisedOnlyWhereTheyHelp(t *testing.T) {
 		"both advertise":  {[]ProxyStatus{at("10.0.0.1/24", "a:1"), at("10.0.1.1/24", "b:1")}, 0},
 		"a standby":       {[]ProxyStatus{member, standby}, 0},
 		"one proxy":       {[]ProxyStatus{proxy(upgraded, "")}, 0},
-		"half upgraded":   {[]ProxyStatus{proxy(upgraded, ""), old}, 0},
 		"a load balancer": {[]ProxyStatus{proxy(upgraded, "lb:1"), proxy(upgraded, "lb:1")}, 0},
 		"the key is set":  {[]ProxyStatus{proxy(local, ""), proxy(local, "")}, 0},
 	} {

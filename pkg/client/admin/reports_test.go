@@ -25,7 +25,7 @@ type registry struct {
 	clusterv1.UnimplementedDiscoveryServiceServer
 	proxies, contentsSent atomic.Uint64
 	delay                 time.Duration
-	hangsOnce, isOld      atomic.Bool
+	hangsOnce             atomic.Bool
 }
 
 func (r *registry) Describe(ctx context.Context, req *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
@@ -37,10 +37,6 @@ func (r *registry) Describe(ctx context.Context, req *clusterv1.DescribeRequest)
 	said := &clusterv1.DescribeResponse{Kind: configKind, Node: &clusterv1.Node{BrokerName: "a"}}
 	for n := uint64(1); n <= r.proxies.Load(); n++ {
 		listed := &clusterv1.ListedReport{Digest: n, Age: &durationpb.Duration{Seconds: int64(n)}}
-		if r.isOld.Load() {
-			said.Proxies = append(said.Proxies, &clusterv1.Proxy{Host: fmt.Sprint(n), Age: listed.GetAge()})
-			continue
-		}
 		if !req.GetOnlyDigests() && !slices.Contains(req.GetKnownDigests(), n) {
 			listed.Proxy = &clusterv1.Proxy{Host: fmt.Sprint(n)}
 			r.contentsSent.Add(1)
@@ -115,7 +111,5 @@ func TestEachReportIsFetchedFromOneNode(t *testing.T) {
 		askAllNodes("without a change", 5, 0, nodes)
 		r.hangsOnce.Store(true)
 		askAllNodes("with a new report and a node that falls silent", 6, 1, nodes-1)
-		r.isOld.Store(true)
-		askAllNodes("with nodes of release 7", 7, 0, nodes)
 	})
 }

@@ -13,6 +13,7 @@ import (
 func TestTheStatusOfTwoSites(t *testing.T) {
 	master := func(id int64, site *storagev1.SiteStatus) diagnosis.Storage {
 		return diagnosis.Storage{Addr: string(rune('a'+id)) + ":1", Status: &client.NodeStatus{
+			Version:    "test",
 			BrokerName: "b", NodeId: id, Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Site: site,
 		}}
 	}
@@ -21,6 +22,7 @@ func TestTheStatusOfTwoSites(t *testing.T) {
 	}
 	silent := diagnosis.Storage{Addr: "mq:1", Err: client.ErrUnreachable}
 	cutOff := diagnosis.Storage{Addr: "dr:1", Status: &client.NodeStatus{
+		Version:    "test",
 		BrokerName: "b", Role: storagev1.Role_ROLE_SLAVE, Site: &storagev1.SiteStatus{Standby: true, Passive: true},
 	}}
 	for says, c := range map[string]struct {
@@ -52,7 +54,7 @@ func TestTheStatusOfTwoSites(t *testing.T) {
 func TestAFormerSlaveInTheStatusOfANodeIsNoProblem(t *testing.T) {
 	former := &storagev1.SiteStatus{OtherSite: []*storagev1.RemoteNode{{Address: "dr:1", Reason: "STANDBY_NOT_LISTED"}}}
 	s := admin.StatusOf([]diagnosis.Storage{{Addr: "mq:1", Status: &client.NodeStatus{
-		BrokerName: "b", Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Site: former,
+		Version: "test", BrokerName: "b", Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Site: former,
 	}}})
 	if len(s.Problems) != 0 {
 		t.Errorf("the problems are %+v", s.Problems)
@@ -63,6 +65,7 @@ func TestANodeThatIsDownAfterAPlannedSwitchIsOneProblem(t *testing.T) {
 	s := admin.StatusOf([]diagnosis.Storage{
 		{Addr: "mq:1", Err: client.ErrUnreachable},
 		{Addr: "dr:1", Status: &client.NodeStatus{
+			Version:    "test",
 			BrokerName: "b", Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Site: &storagev1.SiteStatus{
 				Standby: true, Switched: true, Replaced: []string{"mq:1"},
 				OtherSite: []*storagev1.RemoteNode{{Address: "mq:1", Reason: "STANDBY_MISSING"}},

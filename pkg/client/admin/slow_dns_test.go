@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -22,6 +23,7 @@ import (
 // masterBehindDNS is a master, and the sockets on which each name leads to it after lookupTime.
 type masterBehindDNS struct {
 	storagev1.UnimplementedStorageAdminServiceServer
+	clusterv1.UnimplementedDiscoveryServiceServer
 	network.Sockets
 	listener   *bufconn.Listener
 	lookupTime time.Duration
@@ -38,6 +40,10 @@ func (m masterBehindDNS) Dial(ctx context.Context, _, _ string) (net.Conn, error
 
 func (masterBehindDNS) Status(context.Context, *storagev1.StatusRequest) (*storagev1.StatusResponse, error) {
 	return &storagev1.StatusResponse{BrokerName: "a", Role: storagev1.Role_ROLE_SYNC_MASTER, Open: true}, nil
+}
+
+func (masterBehindDNS) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
+	return &clusterv1.DescribeResponse{Kind: storageKind, Node: &clusterv1.Node{BrokerName: "a", Master: true}}, nil
 }
 
 func TestANewProcessOutwaitsASlowLookupAndNamesAnOutage(t *testing.T) {
@@ -69,6 +75,7 @@ func TestANewProcessOutwaitsASlowLookupAndNamesAnOutage(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m, server := masterBehindDNS{listener: bufconn.Listen(1 << 16), lookupTime: lookupTime}, grpc.NewServer()
 				storagev1.RegisterStorageAdminServiceServer(server, m)
+				clusterv1.RegisterDiscoveryServiceServer(server, m)
 				go server.Serve(m.listener)
 				defer backoff.Sleep(t.Context(), lookupTime)
 				defer server.Stop()

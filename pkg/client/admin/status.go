@@ -144,6 +144,8 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	s.examineLedger()
 	s.examineRights()
 	s.examineCertificates()
+	s.examineStorageVersions(slices.Concat(storages...))
+	s.examineOtherVersions()
 	s.sumUp()
 	return s
 }
@@ -152,6 +154,7 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 // leaves out a storage that has neither answered nor failed yet.
 func StatusOf(storages []diagnosis.Storage) *Status {
 	s := examineStorages(storages)
+	s.examineStorageVersions(storages)
 	s.sumUp()
 	return s
 }
@@ -171,6 +174,7 @@ func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *S
 			{Name: s.Brokers[0].Name, Storages: s.Brokers[0].Storages, ConfigSyncs: nodes},
 		}}
 		processes.examineRights()
+		processes.examineOtherVersions()
 		s.Problems = append(s.Problems, processes.Problems...)
 		for _, n := range nodes { // a storage does not notice that the disk of its config sync node hangs
 			if diskFaults[n.Status.GetReason()] != "" {
@@ -185,6 +189,7 @@ func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *S
 			s.Problems = append(s.Problems, p)
 		}
 	}
+	s.examineStorageVersions(storages)
 	s.sumUp()
 	return s
 }

@@ -172,7 +172,7 @@ func (s *Status) proxiesWithoutMaster(brokers []*BrokerStatus) (all []string) {
 
 // limits says what applications lack while sends work.
 func (s *Status) limits(b *BrokerStatus) (sentences []string) {
-	reason := diagnosis.ConfigSyncOf(b.master()).GetReason()
+	reason := b.master().GetConfigSync().GetReason()
 	if len(b.ConfigSyncs) > 0 && b.Leader == "" || reason == "CONFIG_SYNC_DOWN" || reason == "CONFIG_SYNC_NOT_LEADING" {
 		sentences = append(sentences, "Consumers wait or read from a slave, and topics cannot be changed.")
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/watchdog"
@@ -61,20 +60,6 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	defer cancel()
 	st, err := a.n.admin.Status(ctx, &configsyncv1.StatusRequest{})
 	return st, nodes.Explain(err, a.n.addr)
-}
-
-// AnnounceProxy gives the node the report of a proxy, which it shows to operators.
-func (a *Admin) AnnounceProxy(ctx context.Context, report *clusterv1.Proxy) error {
-	_, err := clusterv1.NewProxyRegistryServiceClient(a.n.ungated).Announce(ctx, &clusterv1.AnnounceRequest{Proxy: report})
-	return nodes.Explain(err, a.n.addr)
-}
-
-// Proxies returns the reports that proxies have lately given the node.
-func (a *Admin) Proxies(ctx context.Context) ([]*clusterv1.Proxy, error) {
-	ctx, cancel := a.c.bounded(ctx)
-	defer cancel()
-	resp, err := clusterv1.NewDiscoveryServiceClient(a.n.ungated).Describe(ctx, &clusterv1.DescribeRequest{})
-	return resp.GetProxies(), nodes.Explain(err, a.n.addr)
 }
 
 // Sync runs a round of a slave now and returns where its tables stand then.

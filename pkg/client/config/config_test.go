@@ -108,8 +108,7 @@ func TestGroups(t *testing.T) {
 
 func offset(n int64) *config.Offset { return &config.Offset{Group: "g", Topic: "t", Offset: n} }
 
-// The nodes of configtest ignore drop_backlog, as the nodes of version 0.6.0 do.
-func TestTheBacklogIsDroppedAtAnOlderNode(t *testing.T) {
+func TestTheBacklogIsDroppedWithItsTopic(t *testing.T) {
 	g := configtest.Start(t, 1)
 	g.SetEnd("t", 0, 100)
 	c := dial(t, g, config.Options{})

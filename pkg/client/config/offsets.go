@@ -89,7 +89,7 @@ func (o *Offsets) ResetWithPeers(ctx context.Context, req *ResetRequest) ([]*Res
 	return resp.GetOffsets(), resp.GetUnconfirmedPeers(), err
 }
 
-// Remove removes all offsets of a group, so that it begins as a new one. Nodes of version 0.3.0 answer Unimplemented.
+// Remove removes all offsets of a group, so that it begins as a new one.
 func (o *Offsets) Remove(ctx context.Context, group string) error {
 	_, err := o.again.RemoveOffsets(ctx, &configsyncv1.RemoveOffsetsRequest{Group: group})
 	return err

@@ -9,8 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
-// The fake node lacks QueryBatch, as a node of version 0.5.0 does.
-func TestQueryAllKeepsItsOrderAtAnOlderNode(t *testing.T) {
+func TestQueryAllKeepsItsOrder(t *testing.T) {
 	const groups = 300
 	g := configtest.Start(t, 1)
 	g.SetEnd("t", 0, groups)

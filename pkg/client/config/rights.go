@@ -142,7 +142,7 @@ func (r *Rights) at(
 		return err
 	}
 	err = r.c.try(ctx, true, func(ctx context.Context) error { return f(ctx, n.ungated) })
-	return nodes.Explain(olderRelease(err), address)
+	return nodes.Explain(explainOtherService(err), address)
 }
 
 func (r *Rights) reads() configsyncv1.RightsServiceClient {
@@ -160,7 +160,7 @@ func (r *Rights) anyNode(ctx context.Context, f call) error {
 			return err
 		}
 		err = r.c.try(ctx, true, func(ctx context.Context) error { return f(ctx, &node{addr: addr, conn: n.ungated}) })
-		switch err = nodes.Explain(olderRelease(err), addr); {
+		switch err = nodes.Explain(explainOtherService(err), addr); {
 		case errors.Is(err, ErrRightsOff):
 			off = err
 		case !elsewhere(err), errors.Is(err, ErrNotConfirmed): // every node would ask the same leader
@@ -204,11 +204,11 @@ func (r *Rights) repeat(ctx context.Context, f call) error {
 	}
 }
 
-// olderRelease takes a node that lacks the service for one that has rights off.
-func olderRelease(err error) error {
+// explainOtherService takes a node that lacks the service for one that has rights off.
+func explainOtherService(err error) error {
 	if errdefs.ClassOf(err) == errdefs.Unimplemented {
-		return ErrRightsOff.WithMsg("this node keeps no accounts: it is of an older release, or another service").
-			WithRemedy("name a config sync node, and upgrade it if it is older than this client")
+		return ErrRightsOff.WithMsg("this node keeps no accounts: it is another service").
+			WithRemedy("name a config sync node")
 	}
 	return err
 }

@@ -111,7 +111,7 @@ func (t *Topics) ListAfter(ctx context.Context, prefix, after string, f func(*To
 }
 
 // ListOrdered is List for what the routes of ordered topics depend on: the topics that are Ordered or have notes of
-// NoteElsewhere, and the mark of Wipes. A node before version 0.8.0 lists all topics.
+// NoteElsewhere, and the mark of Wipes.
 func (t *Topics) ListOrdered(ctx context.Context, f func(*Topic) error) error {
 	return pages(func(token string) ([]*Topic, string, error) {
 		resp, err := t.read.ListTopics(ctx, &configsyncv1.ListTopicsRequest{OnlyOrdered: true, PageToken: token})

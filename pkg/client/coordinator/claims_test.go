@@ -16,8 +16,8 @@ import (
 func TestACrowdOfChecksSharesCallsAndEachGetsItsOwnAnswer(t *testing.T) {
 	const checks, refusedQueue = 1000, 500
 	for name, tc := range map[string]struct{ answersOfACall, mostCalls int }{
-		"a current node": {maxFurtherClaims, 2*crowdedChecks + 2*maxFurtherClaims},
-		"an older node":  {0, checks},
+		"all are answered": {maxFurtherClaims, 2*crowdedChecks + 2*maxFurtherClaims},
+		"none is answered": {0, checks},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {

@@ -24,7 +24,7 @@ type PullerStream = configsyncv1.CoordinatorService_RelayPullersClient
 
 var errStreamEnded = errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the coordinator ended the stream")
 
-// Serving names a coordinator, and the log in which its offsets count. Version 0.3.0 says only the epoch.
+// Serving names a coordinator, and the log in which its offsets count.
 type Serving = configsyncv1.Serving
 
 // ErrOtherLog says that a storage has another log than the coordinator that a read has named.

@@ -28,7 +28,7 @@ func IsStale(err error) bool {
 }
 
 // IsCancelled reports whether a handle is stale because the group's offset was reset, or because a new master lacks
-// the message. A coordinator of version 0.4.0 or earlier does not name this cause.
+// the message.
 func IsCancelled(err error) bool {
 	return errors.Is(err, ErrInvalidHandle) && errdefs.As(err).Meta[deliveryDetail] == deliveryCancelled
 }

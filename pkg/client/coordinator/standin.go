@@ -67,7 +67,7 @@ func isOutdated(s, other *configsyncv1.StandIn) bool {
 	if s.GetReadableOffset()-other.GetReadableOffset() > farBehind {
 		return false
 	}
-	return s.GetCurrentAt() != nil && other.GetCurrentAt().AsTime().Sub(s.GetCurrentAt().AsTime()) > awayGap
+	return other.GetCurrentAt().AsTime().Sub(s.GetCurrentAt().AsTime()) > awayGap
 }
 
 // compareLogs orders stand-ins of one epoch by the length of their logs. Of two equal ones, the lower id is the better.

@@ -39,10 +39,6 @@ func TestTheChoiceOfAStandIn(t *testing.T) {
 			&configsyncv1.StandIn{ReadableOffset: 1 << 30, CurrentAt: at(30)},
 			&configsyncv1.StandIn{ReadableOffset: 8, CurrentAt: at(60)},
 		},
-		"the longer log at release 4": {
-			&configsyncv1.StandIn{ReadableOffset: 9},
-			&configsyncv1.StandIn{ReadableOffset: 8, CurrentAt: at(60)},
-		},
 	} {
 		better := nodeReply{Node: &node{}, Status: &config.NodeStatus{StandIn: c.better}}
 		worse := nodeReply{Node: &node{}, Status: &config.NodeStatus{StandIn: c.worse}}

@@ -58,8 +58,8 @@ type Options struct {
 	// Addresses are gRPC addresses (host:port) of nodes of one group; the leader is found among them and by what they say.
 	Addresses []string
 	// Group is the name of the group, as in its nodes' configuration. With it, the client uses no group of another name,
-	// even if only nodes of such a group answer at its addresses. Empty: any name. Nodes before version 0.4.0 have no
-	// group id, so they are then asked for their name before each call.
+	// even if only nodes of such a group answer at its addresses. Empty: any name. The nodes of a group that has no
+	// id yet are then asked for their name before each call.
 	Group string
 	// FixedAddresses keeps the client from adding the addresses of new members to them, when the group's have changed.
 	// Appends still go to a leader that is named.

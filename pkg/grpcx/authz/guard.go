@@ -83,7 +83,7 @@ func Open(o Options) (*Guard, error) {
 	}
 	if !g.On() {
 		g.state.Store(first)
-		if err := g.audit.open(o.Section.AuditFile); err != nil { // Earlier versions have started with such a setting.
+		if err := g.audit.open(o.Section.AuditFile); err != nil { // The process starts all the same.
 			o.Log.Warn("the audit log goes to this log", slog.Any("error", err))
 		}
 		return g, g.measureMode()

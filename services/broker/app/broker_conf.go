@@ -253,7 +253,7 @@ func sameFolder(a, b string) bool {
 	return err1 == nil && err2 == nil && a == b
 }
 
-// dropUnusableQuota lets a file start whose quota cannot be read, as RocketMQ and earlier versions of Tandem do.
+// dropUnusableQuota lets a file start whose quota cannot be read, as RocketMQ does.
 func (b *brokerConf) dropUnusableQuota() {
 	const enable, rate = "haFlowControlEnable", "maxHaTransferByteInSecond"
 	drop := func(key, remedy string) {

@@ -277,7 +277,9 @@ func TestRightsHandlesProveNothing(t *testing.T) {
 			g.is(name+": dead letter", c.DeadLetter(g.ctx, "shop", "payroll", handle), rights.ErrDenied)
 			g.is(name+": recall", errorOf(other.Recall(g.ctx, "payroll", timed.GetRecallHandle())), rights.ErrDenied)
 			g.is(name+": roll back", other.EndTransaction(g.ctx, "producers", half.GetTransactionId(), rollback), rights.ErrDenied)
-			g.is(name+": by offset", other.EndTransactionAt(g.ctx, "producers", half.GetOffset(), half.GetMessageId(), rollback), rights.ErrDenied)
+			g.is(name+": by offset", other.End(g.ctx, &client.Ending{
+				Offset: new(half.GetOffset()), MessageId: half.GetMessageId(), ProducerGroup: "producers", Outcome: rollback,
+			}), rights.ErrDenied)
 		}
 		other := g.producer(rightstest.As("no-topic"))
 		if _, err := other.Recall(g.ctx, "orders", timed.GetRecallHandle()); errdefs.ReasonOf(err) != "MESSAGE_NOT_FOUND" {

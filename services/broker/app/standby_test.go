@@ -11,7 +11,6 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
-	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
@@ -121,7 +120,7 @@ func (s *site) refusesCommands() {
 	s.t.Helper()
 	ctl := filepath.Join(programtest.BinDir(s.t, "tandemctl"), "tandemctl")
 	s.await("the config sync node", func(st *storagev1.StatusResponse) bool {
-		return diagnosis.ConfigSyncOf(st).GetAddress() != ""
+		return st.GetConfigSync().GetAddress() != ""
 	})
 	at, _ := parseNode("", s.address)
 	for _, addr := range []string{s.address, at.address(toConfigSync), s.endpoint} {

@@ -95,7 +95,7 @@ func oneCopyWarning(s *client.NodeStatus) []Warning {
 
 // configSyncWarning is about a slave whose config sync node could not lead.
 func configSyncWarning(s *client.NodeStatus) []Warning {
-	c := ConfigSyncOf(s)
+	c := s.GetConfigSync()
 	switch c.GetReason() {
 	case "CONFIG_SYNC_DOWN", "CONFIG_SYNC_UNFIT", "TOPIC_TABLE_STALE":
 	default:

@@ -145,7 +145,7 @@ func (s Set) survey(ctx context.Context, more ...string) *choice {
 	}
 	s.identity.chosen.Store(c)
 	if len(c.others) > 0 {
-		s.Moved(c.address) // a node of an older release would take an append for any group
+		s.Moved(c.address) // an append cannot name a group that has no id, so any node would take it
 	}
 	return c
 }

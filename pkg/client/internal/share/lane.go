@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// openTimeout is how long a server has to say that it takes shared calls. A storage of version 0.1.0 says nothing.
+	// openTimeout is how long a server has to say that it takes shared calls.
 	openTimeout = 3 * time.Second
 	// How long a server is not asked again that has refused, one that has said nothing, and one that was not reached
 	// or takes no calls now.

@@ -263,7 +263,7 @@ func TestBounds(t *testing.T) {
 	})
 }
 
-// TestAServerThatTakesNone is one of 0.1.0, which refuses or says nothing: no caller waits for it, and it is not
+// TestAServerThatTakesNone is one that refuses or says nothing: no caller waits for it, and it is not
 // asked all the time.
 func TestAServerThatTakesNone(t *testing.T) {
 	for name, answer := range map[string]func(context.Context) error{

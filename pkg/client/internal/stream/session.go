@@ -142,7 +142,7 @@ func (s *Sender[V, R, Req, Resp]) answer(resp *Resp) (progress bool, err error) 
 	return final > 0, nil
 }
 
-// within returns what a node allows within a bound; a node of an older release does not say it.
+// within returns what a node allows within a bound. An answer that names no limit leaves the bound.
 func within(bound, allowed int) int {
 	if allowed > 0 {
 		return min(bound, allowed)

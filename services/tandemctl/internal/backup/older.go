@@ -24,7 +24,7 @@ import (
 // olderOf returns the list of the archives that have the messages before a backup's log, or nil if there are none.
 func olderOf(master *client.NodeStatus, m *Manifest) (json.RawMessage, error) {
 	note := master.GetArchivedPast()
-	// A master of version 0.5.0 has no note.
+	// A master has no note until it has archived something.
 	url, start := cmp.Or(note.GetUrl(), master.GetArchive().GetUrl()), note.GetFromOffset()
 	if note == nil {
 		start = master.GetArchive().GetStartOffset()

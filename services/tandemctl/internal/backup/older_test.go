@@ -45,7 +45,7 @@ func TestARestoredBackupKnowsWhereItsOlderMessagesAre(t *testing.T) {
 		"nothing is older": {past: &storagev1.ArchivedPast{Url: "/a", FromOffset: 8}},
 		"skipped":          {past: &storagev1.ArchivedPast{Url: "/a"}, skipOlder: true},
 		"a past":           {past: &storagev1.ArchivedPast{Url: "/a"}, want: []string{"/a"}},
-		"release 5":        {status: &storagev1.ArchiveStatus{Url: "/a"}, want: []string{"/a"}},
+		"without a note":   {status: &storagev1.ArchiveStatus{Url: "/a"}, want: []string{"/a"}},
 		"a restored log":   {past: &storagev1.ArchivedPast{Url: "/a", Parents: earlier}, want: []string{"/first", "/a"}},
 	} {
 		n, dir := newNode(), t.TempDir()

@@ -18,7 +18,7 @@ import (
 )
 
 // layoutProxy is a proxy whose discovery names the broker group "a", and whose admin API gives it another name. Without
-// a name and a refusal it lacks that API, as a proxy of version 0.5.0 does.
+// a name and a refusal it lacks that API.
 type layoutProxy struct {
 	adminv1.UnimplementedClusterServiceServer
 	clusterv1.UnimplementedDiscoveryServiceServer
@@ -62,7 +62,7 @@ func TestTheAPIRunsInThisProcessUnlessAProxyServesIt(t *testing.T) {
 		"proxies that agree":       {[]string{proxy("remote", nil), proxy("remote", nil)}, "remote", true},
 		"proxies that differ":      {[]string{proxy("remote", nil), proxy("other", nil)}, "a", true},
 		"a node":                   {[]string{node}, "a", false},
-		"a proxy of release 5":     {[]string{proxy("", nil)}, "a", true},
+		"a proxy without the API":  {[]string{proxy("", nil)}, "a", true},
 		"a proxy with the API off": {[]string{proxy("", adminapi.ErrOff)}, "a", true},
 		"a proxy without accounts": {[]string{proxy("", rights.ErrNotLoaded)}, "a", true},
 	} {

@@ -127,7 +127,7 @@ func TestRepairFromANodeThatIsAway(t *testing.T) {
 func TestDamageIsAProblemWhileItStopsAConsumer(t *testing.T) {
 	for finder, healthy := range map[string]bool{"scrub": true, "read": true, "consumer": false} {
 		nodes := []diagnosis.Storage{{Addr: "a:1", Status: &client.NodeStatus{
-			BrokerName: "broker-a", Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Whole: true,
+			BrokerName: "broker-a", Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Whole: true, Version: "test",
 			Damage: &storagev1.KnownDamage{Records: 1, Places: []*storagev1.DamagedPlace{{FoundBy: finder}}},
 		}}}
 		s := admin.StatusOf(nodes)

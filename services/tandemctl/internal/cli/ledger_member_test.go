@@ -102,10 +102,3 @@ func TestLedgerMember(t *testing.T) {
 		l.mu.Unlock()
 	}
 }
-
-func TestLedgerMemberOfAnOlderRelease(t *testing.T) {
-	r := ledgerCtl(t, clienttest.StartLedger(t, 1), "", "member", "list")
-	if r.code != exitFailed || !strings.Contains(r.err, "upgrade all members first") {
-		t.Errorf("%+v", r)
-	}
-}

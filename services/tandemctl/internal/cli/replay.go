@@ -258,9 +258,8 @@ func (r *replayer) confirm() error {
 // isOutcome reports whether a storage has made the record of a waiting message. The master makes its own.
 func isOutcome(m *client.StoredMessage) bool {
 	const commit = 0x8
-	// A node of version 0.3.0 shows the id of a put in that field.
-	msg, v := m.GetMessage(), record.View{PreparedTransactionOffset: m.GetPreparedTransactionOffset()}
-	return v.PreparedOffset() != 0 || msg.GetSysFlag()&commit != 0 ||
+	msg := m.GetMessage()
+	return m.GetPreparedTransactionOffset() != 0 || msg.GetSysFlag()&commit != 0 ||
 		msg.GetTopic() == rocketmq.TopicTransactionOp ||
 		msg.GetProperties()["REAL_TOPIC"] == msg.GetTopic() && msg.GetProperties()["DELAY"] != ""
 }

@@ -163,7 +163,7 @@ func (a *app) printDenials(all []*authzv1.Denial) error {
 	for _, d := range all {
 		list.add(d, human.Ago(time.Now(), d.GetLastTime().AsTime()), itoa(d.GetCount()), cell(d.GetAccount()),
 			orDash(callerHost(d)), d.GetReason(), orDash(d.GetAction()), cell(cmp.Or(d.GetResource(), d.GetMethod())))
-		// The list may be pasted as it is. Processes of version 0.3.0 also suggest patterns, and to lift denials.
+		// The list may be pasted as it is, so it has only commands that grant a right on one name.
 		_, command, _ := strings.Cut(d.GetRemedy(), " with: ")
 		on, invalid := rights.ParseResource(d.GetResource())
 		exact := invalid == nil && (on.IsName() && on.String() == d.GetResource() || on.Kind == rights.ClusterKind)

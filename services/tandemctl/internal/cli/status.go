@@ -306,10 +306,6 @@ func (p page) groups(all []diagnosis.Storage) {
 		if g.ConfigSync != "" {
 			say(p.w, "config sync:", g.ConfigSync)
 		}
-		if len(g.Dedup) > 0 {
-			say(p.w, "dedup: not all storages drop duplicates")
-			p.findings(g.Dedup)
-		}
 		if len(g.Archive) > 0 {
 			say(p.w, "archive: not all storages use it")
 			p.findings(g.Archive)

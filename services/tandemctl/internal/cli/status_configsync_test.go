@@ -22,7 +22,6 @@ func withConfigSync(reason string) func(*client.NodeStatus) {
 func TestStatusNamesAConfigSyncNodeThatFails(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{})
 	down := withConfigSync("CONFIG_SYNC_DOWN")
-	ofRelease2 := func(s *client.NodeStatus) { s.TopicTable = &storagev1.TopicTableStatus{Address: "sync:1"} }
 	ofAPeer := func(s *client.NodeStatus) { s.Failover.PeersWithoutConfigSync = []string{"peer:1"} }
 	for _, tc := range []struct {
 		st    *client.NodeStatus
@@ -36,7 +35,6 @@ func TestStatusNamesAConfigSyncNodeThatFails(t *testing.T) {
 		{electing("", down), exitFailed, "config sync: not in order beside " + s.Addr() + "\n"},
 		{electing("", asMaster, ofAPeer), exitFailed, "config sync: not in order beside peer:1\n"},
 		{electing("", asMaster, withConfigSync("TOPIC_TABLE_NOT_USED")), exitFailed, "sync:1: TOPIC_TABLE_NOT_USED"},
-		{electing("", asMaster, ofRelease2), exitFailed, "sync:1: TOPIC_TABLE_STALE"},
 	} {
 		s.OnStatus(func(st *storagev1.StatusResponse) { proto.Reset(st); proto.Merge(st, tc.st) })
 		if r := ctl(t, s.Addr(), "", "status"); r.code != tc.code || !strings.Contains(r.out, tc.shown) {

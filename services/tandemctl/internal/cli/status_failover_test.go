@@ -18,7 +18,7 @@ import (
 // electing is a slave in sync that has failover and this reason for its group, after the changes.
 func electing(reason string, changes ...func(*client.NodeStatus)) *client.NodeStatus {
 	s := &client.NodeStatus{
-		Cluster: "c", BrokerName: "a", Role: storagev1.Role_ROLE_SLAVE, Whole: true,
+		Cluster: "c", BrokerName: "a", Role: storagev1.Role_ROLE_SLAVE, Whole: true, Version: "test",
 		Upstream: &storagev1.UpstreamStatus{State: storagev1.LinkState_LINK_STATE_IN_SYNC},
 		Failover: &storagev1.FailoverStatus{
 			GroupReady: reason == "", GroupReason: reason, GroupRemedy: "mend the group",

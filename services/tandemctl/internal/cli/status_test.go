@@ -30,7 +30,7 @@ func TestStatusSaysWhenRequiredDiffers(t *testing.T) {
 		want   string
 	}{
 		"the same":       {func(*client.NodeStatus) {}, ""},
-		"of release 1":   {func(s *client.NodeStatus) { s.RequiredInForce = nil }, ""},
+		"not known yet":  {func(s *client.NodeStatus) { s.RequiredInForce = nil }, ""},
 		"an async group": {func(s *client.NodeStatus) { s.Role, s.RequiredAcks = storagev1.Role_ROLE_ASYNC_MASTER, 1 }, ""},
 		"two differ": {
 			func(s *client.NodeStatus) { s.OtherRequired = map[int64]int32{4: 1, 3: 3} },
@@ -55,8 +55,7 @@ func TestStatusSaysWhenRequiredDiffers(t *testing.T) {
 
 func TestStatusShowsWindows(t *testing.T) {
 	minute := durationpb.New(time.Minute)
-	current, old := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{})
-	old.OnStatus(func(s *storagev1.StatusResponse) { s.Dedup = nil })
+	current := clienttest.Start(t, clienttest.Options{})
 	status := func(d *storagev1.DedupStatus, addr string, code int, want string) {
 		t.Helper()
 		current.OnStatus(func(s *storagev1.StatusResponse) { s.Dedup = d })
@@ -65,13 +64,24 @@ func TestStatusShowsWindows(t *testing.T) {
 			t.Errorf("want %q: %+v", want, r)
 		}
 	}
-	both := current.Addr() + "," + old.Addr()
-	status(&storagev1.DedupStatus{}, both, exitOK, "")
+	status(&storagev1.DedupStatus{}, current.Addr(), exitOK, "")
 	status(&storagev1.DedupStatus{Topics: 2, LongestWindow: minute, Messages: 30, MemoryBytes: 1024, MemoryLimit: 2048},
 		current.Addr(), exitOK, "  dedup: 2 topics with a window of up to 1m0s, 30 messages in 1.0 KiB of 2.0 KiB\n")
 	status(&storagev1.DedupStatus{Topics: 1, Building: true}, current.Addr(), exitOK, "still reading its log")
 	status(&storagev1.DedupStatus{Topics: 1, ShortenedTo: minute}, current.Addr(), exitFailed, "-> raise dedupMemory")
-	status(&storagev1.DedupStatus{Topics: 1}, both, exitFailed, "the storage "+old.Addr()+" runs version 0.3.0")
+}
+
+func TestStatusNamesAStorageOrWitnessBelowTheFloor(t *testing.T) {
+	for _, role := range []storagev1.Role{storagev1.Role_ROLE_SYNC_MASTER, storagev1.Role_ROLE_WITNESS} {
+		for reported, code := range map[string]int{"0.8.0+032b49d9": exitFailed, "0.9.0": exitOK, "0.10.0": exitOK} {
+			s := clienttest.Start(t, clienttest.Options{})
+			s.OnStatus(func(st *storagev1.StatusResponse) { st.Role, st.Version = role, reported })
+			r := ctl(t, s.Addr(), "", "status")
+			if r.code != code || strings.Contains(r.out, "pgrade it to version 0.9.0 first") != (code == exitFailed) {
+				t.Errorf("%v, version %s: %+v", role, reported, r)
+			}
+		}
+	}
 }
 
 func TestStatusTable(t *testing.T) {
@@ -191,7 +201,7 @@ func TestStatusExitCode(t *testing.T) {
 			{NodeId: 1, AckedOffset: -1, Reason: "LINK_CLOSED"},
 		}}, exitFailed, "-      unknown  0s"},
 	} {
-		tc.st.Whole = true
+		tc.st.Whole, tc.st.Version = true, "test"
 		s.OnStatus(func(st *storagev1.StatusResponse) { proto.Reset(st); proto.Merge(st, tc.st) })
 		if r := ctl(t, s.Addr(), "", "status"); r.code != tc.code || !strings.Contains(r.out, tc.shown) || r.err != "" {
 			t.Errorf("%s: %+v", name, r)
@@ -203,6 +213,7 @@ func TestStatusExitCode(t *testing.T) {
 	s.OnStatus(func(st *storagev1.StatusResponse) {
 		proto.Reset(st)
 		proto.Merge(st, &storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER, Open: true, Whole: true, Reason: "ROLE_NOT_AS_CONFIGURED", Remedy: "edit it"})
+		st.Version = "test"
 	})
 	if r := ctl(t, s.Addr(), "", "status"); r.code != exitOK || strings.Contains(r.out, "!") || strings.Contains(r.out, "->") {
 		t.Errorf("promoted: nothing is wrong, and %+v", r)

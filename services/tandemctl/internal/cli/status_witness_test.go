@@ -34,7 +34,7 @@ func TestStatusWithAWitness(t *testing.T) {
 		{electing("ONE_COPY", asMaster, withWitness(&witness{Alone: true})), exitFailed, "have one copy\n  ! ONE_COPY"},
 		{electing("", withWitness(&witness{Reason: "NO_WITNESS"})), exitFailed, "NO_WITNESS\n    -> mend the witness"},
 		{electing("", asMaster, func(s *client.NodeStatus) { s.WitnessedPairs = pairs }), exitOK, "WITNESS OF"},
-		{&client.NodeStatus{Role: storagev1.Role_ROLE_WITNESS, WitnessedPairs: pairs}, exitOK, "none since the start\n"},
+		{&client.NodeStatus{Role: storagev1.Role_ROLE_WITNESS, Version: "test", WitnessedPairs: pairs}, exitOK, "none since the start\n"},
 	} {
 		report(s, tc.st)
 		if r := ctl(t, s.Addr(), "", "status"); r.code != tc.code || !strings.Contains(r.out, tc.shown) {
@@ -48,7 +48,7 @@ func TestStatusWithAWitness(t *testing.T) {
 
 func TestAWitnessAmongTheAddressesIsNoBrokerGroup(t *testing.T) {
 	master, witness := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{})
-	report(witness, &client.NodeStatus{Role: storagev1.Role_ROLE_WITNESS})
+	report(witness, &client.NodeStatus{Role: storagev1.Role_ROLE_WITNESS, Version: "test"})
 	both := witness.Addr() + "," + master.Addr()
 	if r := ctl(t, both, "", "status"); r.code != exitOK || strings.Contains(r.out+r.err, witness.Addr()) {
 		t.Errorf("%+v", r)

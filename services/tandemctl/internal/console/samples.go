@@ -162,7 +162,7 @@ func (t *tables) sample(ctx context.Context, c *admin.Cluster) *tables {
 	})
 	all.Wait()
 	err := errors.Join(n.topicRows.err, n.groupRows.err, n.queueRows.err, n.lagRows.err)
-	if !n.deadRows.forbidden() { // nodes of version 0.3.0 ask for Get on the cluster; the page of dead letters says so
+	if !n.deadRows.forbidden() { // The page of dead letters reports a missing right itself.
 		err = errors.Join(err, n.deadRows.err)
 	}
 	noted := map[string]bool{}
