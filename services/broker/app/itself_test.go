@@ -24,7 +24,7 @@ func TestABrokerNeedsNoSocketAtItsAdvertisedAddresses(t *testing.T) {
 	r.must(err)
 	defer c.Close()
 	r.store(1)
-	consumer := consuming{readRig: r, ConsumeClient: consume.NewClient(nil, c)}
+	consumer := consuming{readRig: r, Client: consume.NewClient(nil, c)}
 	if _, what := consumer.lease("g", "orders", 1); !slices.Equal(what, []string{"0/1"}) {
 		t.Errorf("leased %v", what)
 	}
