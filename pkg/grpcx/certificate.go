@@ -118,7 +118,8 @@ func checkCertificate(certFile, caFile, address string) error {
 			return err
 		}
 		// Those who call this node check the first usage, and the nodes that it calls check the second.
-		err = cmp.Or(verifyFor(chain, roots, x509.ExtKeyUsageServerAuth), verifyFor(chain, roots, x509.ExtKeyUsageClientAuth))
+		err = cmp.Or(verifyFor(chain, roots, x509.ExtKeyUsageServerAuth),
+			verifyFor(chain, roots, x509.ExtKeyUsageClientAuth))
 		if err != nil {
 			return ErrCertNotOfCA.Wrap(err).With("cert_file", certFile).With("ca_file", caFile)
 		}

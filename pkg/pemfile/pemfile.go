@@ -73,14 +73,16 @@ func (f file) blocks() (all []block, _ error) {
 			between = text[:at[0]]
 		}
 		if left := remnant.FindStringIndex(between); left != nil {
-			return nil, f.refuse(line+strings.Count(between[:left[0]], "\n"), "a PEM block is incomplete").WithRemedy(remedy)
+			line += strings.Count(between[:left[0]], "\n")
+			return nil, f.refuse(line, "a PEM block is incomplete").WithRemedy(remedy)
 		}
 		if at == nil {
 			return all, nil
 		}
 		line += strings.Count(between, "\n")
 		kind, body, end := text[at[2]:at[3]], text[at[4]:at[5]], text[at[6]:at[7]]
-		decoded, _ := pem.Decode([]byte("-----BEGIN " + kind + "-----" + lineBreak.ReplaceAllString("\n"+body+"\n", "\n") + end))
+		unindented := lineBreak.ReplaceAllString("\n"+body+"\n", "\n")
+		decoded, _ := pem.Decode([]byte("-----BEGIN " + kind + "-----" + unindented + end))
 		if decoded == nil || strings.Contains(body, "-----") {
 			return nil, f.refuse(line, "the PEM block is damaged or incomplete").WithRemedy(remedy)
 		}
@@ -104,7 +106,8 @@ func (f file) certificates() (all []*x509.Certificate, _ error) {
 		}
 		c, err := x509.ParseCertificate(b.Bytes)
 		if err != nil {
-			return nil, f.refuse(b.line, "the certificate is not valid").Wrap(err).WithRemedy("replace it, or remove it")
+			return nil, f.refuse(b.line, "the certificate is not valid").Wrap(err).
+				WithRemedy("replace it, or remove it")
 		}
 		all = append(all, c)
 	}
@@ -175,8 +178,9 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	case err == nil:
 		return pair, nil
 	case strings.Contains(err.Error(), "does not match"):
-		return pair, ErrUnusable.WithField("tls.certFile").WithMsg("%s does not go with the key in %s", certFile, keyFile).
-			Wrap(err).WithRemedy("name a certificate and its own key, and put that certificate first in its file")
+		return pair, ErrUnusable.WithField("tls.certFile").
+			WithMsg("%s does not go with the key in %s", certFile, keyFile).Wrap(err).
+			WithRemedy("name a certificate and its own key, and put that certificate first in its file")
 	}
 	return pair, f.refuse(key.line, "the private key is not valid").Wrap(err).
 		WithRemedy("name a key in the format PKCS#8, PKCS#1 or SEC 1")

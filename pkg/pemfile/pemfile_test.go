@@ -56,18 +56,19 @@ func TestEachCertificateIsRead(t *testing.T) {
 	b, _ := issue(t, "b")
 	removed, _ := issue(t, "removed")
 	for name, text := range map[string]string{
-		"byte order marks":     "\ufeff" + a + "\ufeff" + b,
-		"indented":             a + indent("  \t", b),
-		"no-break spaces":      a + indent("\u00a0", b),
-		"CRLF":                 strings.ReplaceAll(a+b, "\n", "\r\n"),
-		"CR":                   strings.ReplaceAll(a+b, "\n", "\r"),
-		"empty lines":          strings.ReplaceAll(a+b, "\n", " \n\n"),
-		"one line":             strings.ReplaceAll(a+b, "\n", " "),
-		"no newline between":   strings.TrimSpace(a) + strings.TrimSpace(b),
-		"a mark, no newline":   strings.TrimSpace(a) + "\ufeff" + b,
-		"UTF-16":               wide(unicode.BigEndian, a+b),
-		"two files in UTF-16":  wide(unicode.LittleEndian, a) + wide(unicode.LittleEndian, b),
-		"text between":         "Front End Certificate Authority\n-------\n" + a + "subject=CN = front-end, O = Főtan\n" + b,
+		"byte order marks":    "\ufeff" + a + "\ufeff" + b,
+		"indented":            a + indent("  \t", b),
+		"no-break spaces":     a + indent("\u00a0", b),
+		"CRLF":                strings.ReplaceAll(a+b, "\n", "\r\n"),
+		"CR":                  strings.ReplaceAll(a+b, "\n", "\r"),
+		"empty lines":         strings.ReplaceAll(a+b, "\n", " \n\n"),
+		"one line":            strings.ReplaceAll(a+b, "\n", " "),
+		"no newline between":  strings.TrimSpace(a) + strings.TrimSpace(b),
+		"a mark, no newline":  strings.TrimSpace(a) + "\ufeff" + b,
+		"UTF-16":              wide(unicode.BigEndian, a+b),
+		"two files in UTF-16": wide(unicode.LittleEndian, a) + wide(unicode.LittleEndian, b),
+		"text between": "Front End Certificate Authority\n-------\n" + a +
+			"subject=CN = front-end, O = Főtan\n" + b,
 		"other blocks":         encode("EC PARAMETERS", []byte{1}) + key + a + encode("X509 CRL", []byte{1}) + b,
 		"one is commented out": a + indent("# ", removed) + b,
 	} {
@@ -131,15 +132,18 @@ func TestKeyPairs(t *testing.T) {
 	cert, key := issue(t, "a")
 	between, otherKey := issue(t, "b")
 	both := write(t, wide(unicode.LittleEndian, indent("  ", key+cert+between)))
-	if pair, err := KeyPair(both, both); err != nil || len(pair.Certificate) != 2 || pair.Leaf.Subject.CommonName != "a" {
+	pair, err := KeyPair(both, both)
+	if err != nil || len(pair.Certificate) != 2 || pair.Leaf.Subject.CommonName != "a" {
 		t.Errorf("%d certificates, %v", len(pair.Certificate), err)
 	}
-	if _, err := KeyPair(both, write(t, otherKey)); !strings.HasPrefix(fmt.Sprint(err), "tls.certFile: "+both+" does not go") {
+	_, err = KeyPair(both, write(t, otherKey))
+	if !strings.HasPrefix(fmt.Sprint(err), "tls.certFile: "+both+" does not go") {
 		t.Errorf("another certificate's key: %v", err)
 	}
-	legacy := string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: []byte("hidden"), Headers: map[string]string{
-		"Proc-Type": "4,ENCRYPTED", "DEK-Info": "AES-256-CBC,00",
-	}}))
+	legacy := string(pem.EncodeToMemory(&pem.Block{
+		Type: "RSA PRIVATE KEY", Bytes: []byte("hidden"),
+		Headers: map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "AES-256-CBC,00"},
+	}))
 	const encrypted = ":1: the private key is encrypted with a password; decrypt it with `openssl pkey"
 	for text, want := range map[string]string{
 		encode("ENCRYPTED PRIVATE KEY", []byte("hidden")): encrypted,

@@ -3,7 +3,9 @@ package rocketmq
 import "testing"
 
 func TestAWindowIsStoredAsGoWritesIt(t *testing.T) {
-	for text, want := range map[string]string{"2m": "2m", "90s": "90s", "2 m": "2m0s", "0d": "0s", "1d": "1d", "x": "x"} {
+	for text, want := range map[string]string{
+		"2m": "2m", "90s": "90s", "2 m": "2m0s", "0d": "0s", "1d": "1d", "x": "x",
+	} {
 		if got := StoredDedupWindow(text); got != want {
 			t.Errorf("%q is stored as %q", text, got)
 		}

@@ -126,5 +126,6 @@ func (c *Config) metricExporter(ctx context.Context) (sdkmetric.Exporter, error)
 		return otlpmetricgrpc.New(ctx, options...)
 	}
 	return otlpmetrichttp.New(ctx, otlpmetrichttp.WithEndpointURL(u.String()),
-		otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{}), otlpmetrichttp.WithTLSClientConfig(tlsOf(signalMetrics, u)))
+		otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{}),
+		otlpmetrichttp.WithTLSClientConfig(tlsOf(signalMetrics, u)))
 }

@@ -29,7 +29,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("%q: %q, %v", content, got, err)
 		}
 	}
-	if _, err := Decode([]byte(want + wide(unicode.LittleEndian))); !strings.HasPrefix(fmt.Sprint(err), "line 3 is no text") {
+	_, err := Decode([]byte(want + wide(unicode.LittleEndian)))
+	if !strings.HasPrefix(fmt.Sprint(err), "line 3 is no text") {
 		t.Errorf("UTF-16 after UTF-8: %v", err)
 	}
 }

@@ -23,8 +23,8 @@ func TestSizes(t *testing.T) {
 	}
 	for want, texts := range map[string][]string{
 		"is no size": {
-			"", "KiB", "1,5GiB", "1,024", "1.024", "1.5B", "1 024", "1.024.000KiB", "1_000", "1e3", "0x10", "1/2KiB", "1iB",
-			"1GiB512MiB", "1Gbit", "1\u212a",
+			"", "KiB", "1,5GiB", "1,024", "1.024", "1.5B", "1 024", "1.024.000KiB", "1_000", "1e3", "0x10",
+			"1/2KiB", "1iB", "1GiB512MiB", "1Gbit", "1\u212a",
 		},
 		"is too large":     {"9223372036854775808", "8388608TiB", "-8388609TiB"},
 		"less than a byte": {"0.0001KiB"},
@@ -48,7 +48,9 @@ func TestDurations(t *testing.T) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "5", "d", "1,5h", "1,5d", "1d12", "12h1d", "1d1d", "1M", "106752d", "106751d24h"} {
+	for _, text := range []string{
+		"", "5", "d", "1,5h", "1,5d", "1d12", "12h1d", "1d1d", "1M", "106752d", "106751d24h",
+	} {
 		if got, err := ParseDuration(text); err == nil || !strings.Contains(err.Error(), "with its unit") {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}

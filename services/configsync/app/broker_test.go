@@ -42,7 +42,8 @@ func TestASecretWithTwoReadingsNeedsQuotes(t *testing.T) {
 		name := filepath.Join(t.TempDir(), "tools.yml")
 		write(t, name, "accessKey: a\nsecretKey: "+secret+"\n")
 		got, err := (&Master{CredentialsFile: name}).credentials()
-		if e := errdefs.As(err); e == nil || !strings.Contains(e.Msg, "tools.yml:2: ") || !strings.Contains(e.Remedy, "quotes") {
+		e := errdefs.As(err)
+		if e == nil || !strings.Contains(e.Msg, "tools.yml:2: ") || !strings.Contains(e.Remedy, "quotes") {
 			t.Errorf("%q: %v, %v", secret, got, err)
 		}
 	}

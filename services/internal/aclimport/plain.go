@@ -55,7 +55,8 @@ func ReadCredentials(name string, data []byte) (remoting.Credentials, error) {
 	var c remoting.Credentials
 	if root := f.parse(data); root != nil {
 		if top := f.fields(root, "a tools.yml", "accessKey", "secretKey"); top != nil {
-			c.AccessKey, c.SecretKey = f.credential(top, "accessKey", root.line), f.credential(top, "secretKey", root.line)
+			c.AccessKey = f.credential(top, "accessKey", root.line)
+			c.SecretKey = f.credential(top, "secretKey", root.line)
 		}
 	}
 	if f.reportInvisible(); len(f.errs) > 0 {
@@ -87,7 +88,8 @@ func (f *plainFile) reportInvisible() {
 	case len(f.errs) == 0:
 		f.notef("line %d has %s, which is taken as part of its value", line, name)
 	default:
-		e := ErrFile.WithMsg("%s:%d: the line has %s", f.name, line, name).WithRemedy("remove it, or type a plain space")
+		e := ErrFile.WithMsg("%s:%d: the line has %s", f.name, line, name).
+			WithRemedy("remove it, or type a plain space")
 		f.errs = slices.Insert(f.errs, 0, error(e))
 	}
 }

@@ -73,7 +73,9 @@ func TestAFlagThatCountsBytesTakesNumbersAndSizes(t *testing.T) {
 	cmd := new(cobra.Command)
 	rate := cmd.Flags().Int64("rate", 0, "`bytes` per second")
 	speak(cmd)
-	for text, want := range map[string]int64{"10M": 1e7, "0x10": 16, "10MB": 10 << 20, "1.5TiB": 3 << 39, "7Gi": 7 << 30} {
+	for text, want := range map[string]int64{
+		"10M": 1e7, "0x10": 16, "10MB": 10 << 20, "1.5TiB": 3 << 39, "7Gi": 7 << 30,
+	} {
 		if err := cmd.Flags().Set("rate", text); err != nil || *rate != want {
 			t.Errorf("%s: %d, %v", text, *rate, err)
 		}
