@@ -641,7 +641,7 @@ type ClassicAccess struct {
 	Settings string `protobuf:"bytes,8,opt,name=settings,proto3" json:"settings,omitempty"`
 	// The other proxies, as host/listen, that it has named to its connected clients in routes that may still be in use.
 	NamedProxies []string `protobuf:"bytes,9,rep,name=named_proxies,json=namedProxies,proto3" json:"named_proxies,omitempty"`
-	// The proxy spreads the broker groups of a client over the proxies, once all of them report this.
+	// It is always set, because version 0.9.0 reads it.
 	SpreadsBrokerGroups bool `protobuf:"varint,10,opt,name=spreads_broker_groups,json=spreadsBrokerGroups,proto3" json:"spreads_broker_groups,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache

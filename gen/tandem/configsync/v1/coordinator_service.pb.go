@@ -1239,7 +1239,7 @@ type PrepareCopyRequest struct {
 	Handle string `protobuf:"bytes,1,opt,name=handle,proto3" json:"handle,omitempty"`
 	// For the retry topic, not the dead letter topic.
 	Retry bool `protobuf:"varint,2,opt,name=retry,proto3" json:"retry,omitempty"`
-	// The caller knows ConfirmCopy, so a master whose slaves are down may answer.
+	// It is always set, because version 0.9.0 reads it.
 	MayConfirm    bool `protobuf:"varint,3,opt,name=may_confirm,json=mayConfirm,proto3" json:"may_confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1299,7 +1299,7 @@ func (x *PrepareCopyRequest) GetMayConfirm() bool {
 type PrepareCopyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Slaves that must confirm the copy before the message is acknowledged. -1, only with may_confirm: the put leaves
+	// Slaves that must confirm the copy before the message is acknowledged. -1: the put leaves
 	// its acks unset.
 	Acks int32 `protobuf:"varint,2,opt,name=acks,proto3" json:"acks,omitempty"`
 	// The message is finished, or this delivery may no longer finish it: no copy is put. The other fields are unset.
@@ -2346,7 +2346,7 @@ type FetchSnapshotRequest struct {
 	Version int64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	// Wait up to 2 s for a newer one.
 	Wait bool `protobuf:"varint,5,opt,name=wait,proto3" json:"wait,omitempty"`
-	// The highest format that the caller reads; 0: format 1.
+	// The highest format that the caller reads. Only version 0.9.0 reads this field.
 	Format int32 `protobuf:"varint,6,opt,name=format,proto3" json:"format,omitempty"`
 	// As in Caller.
 	LogId uint64 `protobuf:"fixed64,7,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`

@@ -1111,7 +1111,7 @@ type ChangeRightsRequest struct {
 	Changes []*RightsChange        `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
 	// Change nothing, only say what would.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Internal.
+	// Internal. A proxy names its caller here.
 	OnBehalfOf *Actor `protobuf:"bytes,3,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
 	// Internal. A config sync node has passed this request on, and it is not passed on again.
 	Forwarded     bool `protobuf:"varint,4,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
@@ -1485,7 +1485,7 @@ type ImportRightsRequest struct {
 	DryRun  bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Internal. As in ChangeRightsRequest.
 	OnBehalfOf *Actor `protobuf:"bytes,4,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
-	// Internal.
+	// Internal. As in ChangeRightsRequest.
 	Forwarded     bool `protobuf:"varint,5,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1983,11 +1983,11 @@ func (x *RightsOffer) GetOthers() []string {
 
 type FollowRightsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset: the report is the same as the last one. That needs `takes_repeats` in an earlier response.
+	// Unset: the report is the same as the last one.
 	Caller *ProcessRights `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
 	// Of a config sync node: the highest epoch that it knew of after it had saved its version.
 	KnownEpoch int64 `protobuf:"varint,2,opt,name=known_epoch,json=knownEpoch,proto3" json:"known_epoch,omitempty"`
-	// The caller understands a response without an offer.
+	// It is always set, because version 0.9.0 reads it.
 	TakesRepeats  bool `protobuf:"varint,3,opt,name=takes_repeats,json=takesRepeats,proto3" json:"takes_repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2048,7 +2048,7 @@ type FollowRightsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset: the offer is the same as the last one, which had no document.
 	Offer *RightsOffer `protobuf:"bytes,1,opt,name=offer,proto3" json:"offer,omitempty"`
-	// The node understands a request without a caller.
+	// It is always set, because version 0.9.0 reads it.
 	TakesRepeats  bool `protobuf:"varint,2,opt,name=takes_repeats,json=takesRepeats,proto3" json:"takes_repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

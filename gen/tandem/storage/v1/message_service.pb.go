@@ -757,7 +757,7 @@ type PutBatchRequest struct {
 	// As in PutRequest.
 	Acks    *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// Internal.
+	// Internal. As in PutRequest.
 	EarlyHeader bool `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
 	// Internal. In place of `messages`, for a batch that is too long or too large as a list.
 	Packed        *PackedMessages `protobuf:"bytes,5,opt,name=packed,proto3" json:"packed,omitempty"`
@@ -2762,7 +2762,7 @@ type FollowQueuesResponse struct {
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// In the order of their queues.
 	Records []*PushedRecords `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
-	// In the first answer: the storage takes wishes.
+	// It is set in the first answer, because version 0.9.0 reads it.
 	TakesWishes   bool `protobuf:"varint,4,opt,name=takes_wishes,json=takesWishes,proto3" json:"takes_wishes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

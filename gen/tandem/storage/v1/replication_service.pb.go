@@ -1274,7 +1274,7 @@ type FollowRequest struct {
 	ProcessId uint64 `protobuf:"fixed64,17,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	// The slave can speak TLS on the raw connection.
 	Tls bool `protobuf:"varint,18,opt,name=tls,proto3" json:"tls,omitempty"`
-	// The slave also names its process_id in its answers to Promise, so the upstream can check its address.
+	// It is always set, because version 0.9.0 reads it.
 	Identifies    bool `protobuf:"varint,80,opt,name=identifies,proto3" json:"identifies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

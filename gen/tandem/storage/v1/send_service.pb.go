@@ -81,7 +81,7 @@ type SendGroupsResponse struct {
 	LaneTicket []byte `protobuf:"bytes,4,opt,name=lane_ticket,json=laneTicket,proto3" json:"lane_ticket,omitempty"`
 	// All further responses come on that lane.
 	ContinuesOnLane bool `protobuf:"varint,5,opt,name=continues_on_lane,json=continuesOnLane,proto3" json:"continues_on_lane,omitempty"`
-	// In the first response: the storage knows the flag of a send that must not be refused for overload.
+	// It is set in the first response, because version 0.9.0 reads it.
 	KnowsUnrefusable bool `protobuf:"varint,6,opt,name=knows_unrefusable,json=knowsUnrefusable,proto3" json:"knows_unrefusable,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

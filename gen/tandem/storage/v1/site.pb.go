@@ -355,7 +355,7 @@ type RemoteNode struct {
 	LagBytes int64                `protobuf:"varint,4,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
 	Lag      *durationpb.Duration `protobuf:"bytes,5,opt,name=lag,proto3" json:"lag,omitempty"`
 	// What a master finds wrong with it, and what to do. Examples are STANDBY_MISSING, STANDBY_LATE, STANDBY_IN_DRILL,
-	// STANDBY_NOT_FOLLOWING, STANDBY_CANNOT_SAVE, STANDBY_NOT_LISTED, UNRELATED_LOG, FENCED and TWO_MASTERS.
+	// STANDBY_NOT_FOLLOWING, STANDBY_CANNOT_SAVE, UNRELATED_LOG, FENCED and TWO_MASTERS.
 	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	Remedy        string `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
