@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// ColdDisk has a file that is not in the page cache. In a mapping for reading, its pages are zeros until vfs.Cache has
+// ColdDisk has a file that is not in the page cache. In a mapping, its pages are zeros until vfs.Cache has
 // brought them in, so that a reader who would take a page fault gets wrong bytes.
 type ColdDisk struct {
 	vfs.FS
@@ -52,9 +52,9 @@ type coldFile struct {
 	disk *ColdDisk
 }
 
-func (f coldFile) Map(size int64, write bool) (vfs.Mapping, error) {
-	m, err := f.File.Map(size, write)
-	if err != nil || write {
+func (f coldFile) Map(size int64) (vfs.Mapping, error) {
+	m, err := f.File.Map(size)
+	if err != nil {
 		return m, err
 	}
 	return &coldMapping{Mapping: m, disk: f.disk, mem: make([]byte, size), blocks: map[int64]blockState{}}, nil

@@ -29,8 +29,8 @@ func (u unreadable) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File,
 
 type unreadableFile struct{ vfs.File }
 
-func (u unreadableFile) Map(size int64, write bool) (vfs.Mapping, error) {
-	m, err := u.File.Map(size, write)
+func (u unreadableFile) Map(size int64) (vfs.Mapping, error) {
+	m, err := u.File.Map(size)
 	return m, errors.Join(err, u.Truncate(int64(os.Getpagesize())))
 }
 

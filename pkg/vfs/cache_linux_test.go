@@ -21,7 +21,7 @@ func TestTheCacheOfAMapping(t *testing.T) {
 	if err := f.Truncate(size); err != nil { // holes are in no page cache
 		t.Fatal(err)
 	}
-	m, err := f.Map(size, false)
+	m, err := f.Map(size)
 	if err != nil {
 		t.Fatal(err)
 	}

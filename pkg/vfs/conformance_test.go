@@ -206,24 +206,20 @@ func TestMappingAndFileShareMemory(t *testing.T) {
 		_, err := f.WriteAt([]byte("before"), 4094)
 		testkit.Must(t, err)
 		testkit.Must(t, f.Allocate(10000))
-		m, err := f.Map(10000, true)
+		m, err := f.Map(10000)
 		testkit.Must(t, err)
 		if got := m.Bytes(); len(got) != 10000 || string(got[4094:4100]) != "before" {
 			t.Fatalf("%d bytes, %q", len(got), got[4094:4100])
 		}
-		copy(m.Bytes()[4000:], "stored")
-		testkit.Must(t, m.Populate(0, 20000))
-		testkit.Must(t, m.Populate(4100, 10))
+		_, err = f.WriteAt([]byte("stored"), 4000)
+		testkit.Must(t, err)
 		_, err = f.WriteAt([]byte("written"), 9000)
 		testkit.Must(t, err)
 		testkit.Must(t, f.Zero(4095, 2))
-		second, err := f.Map(5000, false)
+		second, err := f.Map(5000)
 		testkit.Must(t, err)
 		if b := second.Bytes(); string(b[4000:4006]) != "stored" || string(b[4094:4100]) != "b\x00\x00ore" || len(b) != 5000 {
 			t.Errorf("second mapping: %q %q", b[4000:4006], b[4094:4100])
-		}
-		if err := second.Populate(0, 1); !errors.Is(err, fs.ErrPermission) {
-			t.Errorf("populate for reading: %v", err)
 		}
 		if string(m.Bytes()[9000:9007]) != "written" {
 			t.Error("a write is not seen in the mapping")
@@ -246,12 +242,9 @@ func TestMapRefuses(t *testing.T) {
 		f := d.open(t, "a", create)
 		testkit.Must(t, f.Allocate(5000))
 		for _, size := range []int64{0, -1, 5001} {
-			if _, err := f.Map(size, false); !errors.Is(err, syscall.EINVAL) {
+			if _, err := f.Map(size); !errors.Is(err, syscall.EINVAL) {
 				t.Errorf("map of %d of 5000 bytes: %v", size, err)
 			}
-		}
-		if _, err := d.open(t, "a", os.O_RDONLY).Map(5000, true); !errors.Is(err, fs.ErrPermission) {
-			t.Errorf("writable map of a file open for reading: %v", err)
 		}
 	})
 }
@@ -396,7 +389,7 @@ func TestAfterClose(t *testing.T) {
 			"allocate": f.Allocate(1),
 			"zero":     f.Zero(0, 1),
 			"sync":     f.Sync(),
-			"map":      second(f.Map(1, false)),
+			"map":      second(f.Map(1)),
 			"close":    f.Close(),
 		} {
 			if !errors.Is(err, fs.ErrClosed) {
@@ -508,10 +501,10 @@ func storeMapped(f vfs.File, data []byte, off int64) error {
 	if err := f.Allocate(off + int64(len(data))); err != nil || off+int64(len(data)) == 0 {
 		return err
 	}
-	m, err := f.Map(off+int64(len(data)), true)
+	m, err := f.Map(off + int64(len(data)))
 	if err != nil {
 		return err
 	}
-	copy(m.Bytes()[off:], data)
-	return m.Close()
+	_, err = f.WriteAt(data, off)
+	return errors.Join(err, m.Close())
 }

@@ -13,9 +13,9 @@
 // What is durable when: bytes and length of a file after File.Sync, the name of a file or directory after SyncDir of the
 // directory that it is in. Nothing else is, whatever the disk may have done in the meantime.
 //
-// A full disk or an exhausted quota is ErrNoSpace wherever blocks are asked for. On ext4, XFS and tmpfs stores into a mapping
+// A full disk or an exhausted quota is ErrNoSpace wherever blocks are asked for. On ext4, XFS and tmpfs writes
 // ask for none as long as Allocate reserved them before. Copy-on-write file systems (btrfs, ZFS, bcachefs) take a new block
-// for each store, and so does XFS for a file that was copied by reference: there a full disk is a SIGBUS, see File.InPlace.
+// for each write, and so does XFS for a file that was copied by reference; see File.InPlace.
 //
 // At most 64 reads of a process wait for a disk at a time, in File.ReadAt and in Cache. What the page cache has is
 // read at once, whatever waits.

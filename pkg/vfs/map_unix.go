@@ -14,11 +14,11 @@ import (
 // detachPiece bounds the pages that one system call takes out of a mapping, bytes. It takes about a millisecond.
 const detachPiece = 32 << 20
 
-func (o *osFile) Map(size int64, write bool) (Mapping, error) {
-	m := &osMapping{file: o, name: o.f.Name(), write: write}
+func (o *osFile) Map(size int64) (Mapping, error) {
+	m := &osMapping{file: o, name: o.f.Name()}
 	err := o.do("mmap", func(fd int) error {
 		var err error
-		m.mem, err = mmap(fd, size, write)
+		m.mem, err = mmap(fd, size)
 		return err
 	})
 	if errors.Is(err, unix.ENODEV) {
@@ -32,26 +32,12 @@ func (o *osFile) Map(size int64, write bool) (Mapping, error) {
 
 // osMapping is closed by its owner, who knows that the bytes are not used any more.
 type osMapping struct {
-	file  *osFile
-	name  string
-	write bool
-	mem   []byte // nil once closed
+	file *osFile
+	name string
+	mem  []byte // nil once closed
 }
 
 func (m *osMapping) Bytes() []byte { return m.mem }
-
-func (m *osMapping) Populate(off, n int64) error {
-	if m.mem == nil {
-		return &fs.PathError{Op: "populate", Path: m.name, Err: fs.ErrClosed}
-	}
-	if !m.write {
-		return &fs.PathError{Op: "populate", Path: m.name, Err: unix.EACCES}
-	}
-	if err := populate(m.mem, off, n); err != nil {
-		return classify(m.name, &fs.PathError{Op: "populate", Path: m.name, Err: err})
-	}
-	return nil
-}
 
 func (m *osMapping) Blank(off, n int64) error { return m.replace(-1, off, n) }
 
@@ -64,7 +50,7 @@ func (m *osMapping) replace(fd int, off, n int64) error {
 	if m.mem == nil {
 		return &fs.PathError{Op: "mmap", Path: m.name, Err: fs.ErrClosed}
 	}
-	if err := remap(m.mem, fd, off, n, m.write); err != nil {
+	if err := remap(m.mem, fd, off, n); err != nil {
 		return &fs.PathError{Op: "mmap", Path: m.name, Err: err}
 	}
 	return nil
@@ -83,7 +69,7 @@ func (m *osMapping) Close() error {
 }
 
 // mmap refuses what lies after the end of the file: touching it would be a SIGBUS.
-func mmap(fd int, size int64, write bool) ([]byte, error) {
+func mmap(fd int, size int64) ([]byte, error) {
 	length, err := fileLength(fd)
 	if err != nil {
 		return nil, err
@@ -92,13 +78,13 @@ func mmap(fd int, size int64, write bool) ([]byte, error) {
 		return nil, unix.EINVAL
 	}
 	if mem := reserveAligned(int(size)); mem != nil {
-		if err := mapOver(mem, fd, 0, write); err != nil {
+		if err := mapOver(mem, fd, 0); err != nil {
 			_ = munmap(mem) // The first error says more.
 			return nil, err
 		}
 		return mem, nil
 	}
-	return mapAnywhere(fd, int(size), protection(write), unix.MAP_SHARED)
+	return mapAnywhere(fd, int(size), unix.PROT_READ, unix.MAP_SHARED)
 }
 
 func mapAnywhere(fd, size, prot, flags int) ([]byte, error) {
@@ -114,13 +100,6 @@ func munmap(mem []byte) error {
 		return nil
 	}
 	return unix.MunmapPtr(unsafe.Pointer(&mem[0]), uintptr(len(mem)))
-}
-
-func protection(write bool) int {
-	if write {
-		return unix.PROT_READ | unix.PROT_WRITE
-	}
-	return unix.PROT_READ
 }
 
 // reserveAligned returns addresses that begin where a page table does, of the highest level that size fills. The kernel
@@ -145,7 +124,7 @@ func reserveAligned(size int) []byte {
 }
 
 // remap replaces the pages of mem that hold [off, off+n) by fd's pages or, where fd is -1, by read-only zeros.
-func remap(mem []byte, fd int, off, n int64, write bool) error {
+func remap(mem []byte, fd int, off, n int64) error {
 	end := min(off+n, int64(len(mem)))
 	off -= off % int64(os.Getpagesize())
 	if off < 0 || off >= end {
@@ -160,20 +139,20 @@ func remap(mem []byte, fd int, off, n int64, write bool) error {
 	for at := off; at < end; at += detachPiece {
 		_ = unix.Madvise(mem[at:min(at+detachPiece, end)], unix.MADV_DONTNEED)
 	}
-	return mapOver(mem[off:end], fd, off, write)
+	return mapOver(mem[off:end], fd, off)
 }
 
 // mapOver has mem show the file from off on. The kernel removes the old mapping before it asks the file system for the
 // new one. So a trial comes first: a file system that has been shut down would leave a hole under the readers.
-func mapOver(mem []byte, fd int, off int64, write bool) error {
-	trial, err := mapAnywhere(fd, 1, protection(write), unix.MAP_SHARED)
+func mapOver(mem []byte, fd int, off int64) error {
+	trial, err := mapAnywhere(fd, 1, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return err
 	}
 	if err := munmap(trial); err != nil {
 		return err
 	}
-	_, err = unix.MmapPtr(fd, off, unsafe.Pointer(&mem[0]), uintptr(len(mem)), protection(write),
+	_, err = unix.MmapPtr(fd, off, unsafe.Pointer(&mem[0]), uintptr(len(mem)), unix.PROT_READ,
 		unix.MAP_SHARED|unix.MAP_FIXED)
 	return err
 }

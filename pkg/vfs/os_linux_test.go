@@ -149,13 +149,9 @@ func TestFullDiskIsAnError(t *testing.T) {
 		if _, err := g.WriteAt(big, int64(n)); !errors.Is(err, vfs.ErrNoSpace) {
 			t.Errorf("write to a full disk: %v", err)
 		}
-		m, err := f.Map(8*page, true)
+		_, err = f.WriteAt(bytes.Repeat([]byte{9}, int(8*page)), 0) // These bytes are reserved.
 		testkit.Must(t, err)
-		for i := range m.Bytes() {
-			m.Bytes()[i] = 9 // a SIGBUS here would end the test
-		}
 		testkit.Must(t, f.Sync())
-		testkit.Must(t, m.Close())
 		testkit.Must(t, g.Close())
 		testkit.Must(t, d.Remove(d.path("b")))
 		testkit.Must(t, f.Allocate(15*page))

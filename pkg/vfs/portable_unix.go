@@ -26,6 +26,3 @@ func diskSpace(dir string) (free, used int64, err error) {
 	block := int64(st.Bsize) //nolint:unconvert // The type differs between the systems.
 	return int64(st.Bavail) * block, int64(st.Blocks-st.Bfree) * block, err
 }
-
-// populate leaves the pages to their first use.
-func populate([]byte, int64, int64) error { return nil }

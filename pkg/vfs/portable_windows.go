@@ -15,7 +15,7 @@ func OpenLimit() int { return math.MaxInt32 }
 func inode(fs.FileInfo) uint64 { return 0 }
 
 // Map is not supported, because no service runs on Windows.
-func (o *osFile) Map(int64, bool) (Mapping, error) {
+func (o *osFile) Map(int64) (Mapping, error) {
 	return nil, &fs.PathError{Op: "mmap", Path: o.f.Name(), Err: errors.ErrUnsupported}
 }
 

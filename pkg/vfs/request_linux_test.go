@@ -17,7 +17,7 @@ func TestARequestDoesNotWaitBehindColdReads(t *testing.T) {
 	}
 	defer f.Close()
 	sized := f.Truncate(CacheStretch)
-	m, err := f.Map(CacheStretch, false)
+	m, err := f.Map(CacheStretch)
 	if err := errors.Join(sized, err); err != nil {
 		t.Fatal(err)
 	}

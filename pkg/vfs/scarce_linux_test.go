@@ -57,7 +57,7 @@ func TestNoAddressSpace(t *testing.T) {
 	var was unix.Rlimit
 	testkit.Must(t, unix.Getrlimit(unix.RLIMIT_AS, &was))
 	testkit.Must(t, unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: 1 << 42, Max: was.Max}))
-	m, err := f.Map(1<<43, false)
+	m, err := f.Map(1 << 43)
 	testkit.Must(t, unix.Setrlimit(unix.RLIMIT_AS, &was))
 	if err == nil {
 		testkit.Must(t, m.Close())

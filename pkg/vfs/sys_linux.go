@@ -5,9 +5,7 @@ package vfs
 import (
 	"errors"
 	"io"
-	"os"
 	"sync"
-	"sync/atomic"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -136,31 +134,4 @@ func zero(fd int, off, n int64) error {
 		return nil
 	}
 	return unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n)
-}
-
-// populate makes the pages of [off, off+n) present and writable.
-func populate(mem []byte, off, n int64) error {
-	if off < 0 || n < 0 {
-		return unix.EINVAL
-	}
-	page := int64(os.Getpagesize())
-	end := min(off+n, int64(len(mem)))
-	off -= off % page
-	if off >= end {
-		return nil
-	}
-	part := mem[off:end]
-	err := retry(func() error { return unix.Madvise(part, unix.MADV_POPULATE_WRITE) })
-	if !errors.Is(err, unix.EINVAL) {
-		return err
-	}
-	touch(part, page) // a kernel before 5.14
-	return nil
-}
-
-// touch stores into each page without changing it, also while others store there.
-func touch(mem []byte, page int64) {
-	for at := int64(0); at+4 <= int64(len(mem)); at += page {
-		atomic.AddInt32((*int32)(unsafe.Pointer(&mem[at])), 0)
-	}
 }

@@ -93,16 +93,14 @@ type File interface {
 	Allocate(size int64) error
 	// Zero makes bytes [off, off+n) read as zeros while their blocks stay reserved.
 	Zero(off, n int64) error
-	// Sync makes data and length durable (fdatasync), also what was stored through a mapping of this file. A failed
-	// Sync must never be retried: the pages may be gone.
+	// Sync makes data and length durable (fdatasync). A failed Sync must never be retried: the pages may be gone.
 	Sync() error
-	// InPlace reports whether bytes that Allocate has reserved are overwritten where they are, so that a store into a mapping
+	// InPlace reports whether bytes that Allocate has reserved are overwritten where they are, so that a write
 	// needs no new block.
 	InPlace() bool
-	// Map maps bytes [0, size), shared, and writable where write is set. Store only into what Allocate has reserved, on a file
-	// that is InPlace, or a full disk is a SIGBUS instead of an error. A page that cannot be read is one anywhere: package
-	// mappedfile makes an error of it.
-	Map(size int64, write bool) (Mapping, error)
+	// Map maps bytes [0, size), shared, for reading. A page that cannot be read is a SIGBUS: package mappedfile makes
+	// an error of it.
+	Map(size int64) (Mapping, error)
 	// Fd returns the descriptor for sendfile; false where there is none.
 	Fd() (uintptr, bool)
 	Close() error
@@ -118,8 +116,6 @@ type PartSyncer interface {
 type Mapping interface {
 	// Bytes is the mapped memory; it must not be touched after Close. Concurrent access needs the caller's order.
 	Bytes() []byte
-	// Populate touches the pages of [off, off+n) for writing, so that the first store there does not fault.
-	Populate(off, n int64) error
 	// Blank puts zeros, for reading only, into the place of the pages of [off, off+n), which cannot be read; Restore has them
 	// show the file again. Restore also frees their page tables, and others may use the memory meanwhile.
 	Blank(off, n int64) error

@@ -14,9 +14,8 @@
 // that failed undone, the pages count as clean: a second Sync succeeds and saves nothing of them, as Linux does.
 //
 // It is stricter than a disk where strictness finds mistakes: a name is lost unless its directory was synced, also the
-// names that MkdirAll made and also in "/" (durable.MkdirAll syncs them); a writable Map needs every page reserved by
-// Allocate or written before; a Truncate below a mapping is refused; after the last unmapping the bytes are filled with
-// 0xDB. The order of stores into a mapping is not kept against a CrashClone by another goroutine.
+// names that MkdirAll made and also in "/" (durable.MkdirAll syncs them); a Truncate below a mapping is refused;
+// after the last unmapping the bytes are filled with 0xDB.
 //
 // What this package does not do: permissions, links, files opened for appending, directories removed while open.
 package memfs

@@ -329,18 +329,11 @@ func (f *file) durablePage(i int) *page {
 }
 
 // mapPages puts all pages side by side, if they are not yet, and counts a mapping of size bytes.
-func (f *file) mapPages(size int64, write bool) ([]byte, error) {
+func (f *file) mapPages(size int64) ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if size <= 0 || size > f.live.size {
 		return nil, syscall.EINVAL
-	}
-	if write {
-		for i := range pagesFor(size) {
-			if !f.live.reserved.has(i) {
-				return nil, errNotReserved
-			}
-		}
 	}
 	if f.maps > 0 && size > int64(len(f.arena)) {
 		return nil, errMappedSmaller

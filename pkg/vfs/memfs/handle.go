@@ -13,7 +13,6 @@ import (
 const spoiled = 0xDB // fills memory whose mapping was closed
 
 var (
-	errNotReserved   = errors.New("writable mapping of bytes that were neither allocated nor written: a full disk would be a SIGBUS")
 	errMappedSmaller = errors.New("the file is mapped already and has grown since; memfs cannot extend that")
 )
 
@@ -166,12 +165,9 @@ func (h *handle) sync(op Op, apply func()) error {
 
 func (h *handle) InPlace() bool { return true }
 
-func (h *handle) Map(size int64, write bool) (vfs.Mapping, error) {
+func (h *handle) Map(size int64) (vfs.Mapping, error) {
 	if err := h.check("map", false); err != nil {
 		return nil, err
-	}
-	if write && !h.write {
-		return nil, pathError("map", h.name, syscall.EACCES)
 	}
 	act, err := h.fs.begin(Op{Kind: KindMap, Name: h.name, N: size})
 	if err != nil {
@@ -182,11 +178,11 @@ func (h *handle) Map(size int64, write bool) (vfs.Mapping, error) {
 	}
 	h.fs.mu.RLock()
 	defer h.fs.mu.RUnlock()
-	mem, err := h.file.mapPages(size, write)
+	mem, err := h.file.mapPages(size)
 	if err != nil {
 		return nil, pathError("map", h.name, err)
 	}
-	return &mapping{fs: h.fs, file: h.file, name: h.name, write: write, mem: mem}, nil
+	return &mapping{fs: h.fs, file: h.file, name: h.name, mem: mem}, nil
 }
 
 func (h *handle) Fd() (uintptr, bool) { return 0, false }
@@ -204,26 +200,13 @@ func (h *handle) Close() error {
 
 // mapping shares its memory with the file.
 type mapping struct {
-	fs    *FS
-	file  *file
-	name  string
-	write bool
-	mem   []byte // nil once closed
+	fs   *FS
+	file *file
+	name string
+	mem  []byte // nil once closed
 }
 
 func (m *mapping) Bytes() []byte { return m.mem }
-
-func (m *mapping) Populate(off, n int64) error {
-	switch {
-	case m.mem == nil:
-		return pathError("populate", m.name, fs.ErrClosed)
-	case !m.write:
-		return pathError("populate", m.name, syscall.EACCES)
-	case off < 0 || n < 0:
-		return pathError("populate", m.name, syscall.EINVAL)
-	}
-	return nil
-}
 
 // Blank and Restore have nothing to do: memory can always be read.
 func (m *mapping) Blank(int64, int64) error { return pathError("mmap", m.name, errors.ErrUnsupported) }

@@ -121,21 +121,21 @@ func TestDirectoriesNeedASyncOfTheirParent(t *testing.T) {
 	}
 }
 
-func TestMappedStoresBecomeDurableAtSync(t *testing.T) {
+func TestWritesToAMappedFileBecomeDurableAtSync(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
 	testkit.Must(t, a.Allocate(10000))
 	testkit.Must(t, f.SyncDir("/"))
 	testkit.Must(t, a.Sync())
-	m, err := a.Map(10000, true)
+	m, err := a.Map(10000)
 	testkit.Must(t, err)
 	at := func(keep memfs.Keep) string { return read(t, f.CrashClone(keep), "a")[5000:5003] }
-	copy(m.Bytes()[5000:], "abc")
+	write(t, a, 5000, "abc")
 	if lost, kept := at(memfs.OnlySynced), at(memfs.All); lost != "\x00\x00\x00" || kept != "abc" {
 		t.Errorf("stored: %q %q", lost, kept)
 	}
 	testkit.Must(t, a.Sync())
-	copy(m.Bytes()[5001:], "X")
+	write(t, a, 5001, "X")
 	if lost, kept := at(memfs.OnlySynced), at(memfs.All); lost != "abc" || kept != "aXc" {
 		t.Errorf("stored again: %q %q", lost, kept)
 	}
@@ -168,9 +168,9 @@ func TestClonesAreIndependent(t *testing.T) {
 			t.Errorf("clone %d saw a later change: %q", i, got)
 		}
 		g := open(t, c, "a", os.O_RDWR)
-		m, err := g.Map(8, true)
+		m, err := g.Map(8)
 		testkit.Must(t, err)
-		m.Bytes()[0] = byte('0' + i)
+		write(t, g, 0, fmt.Sprint(i))
 		write(t, g, 1, "mine")
 		testkit.Must(t, m.Close())
 		testkit.Must(t, c.Remove("a"))
@@ -233,7 +233,7 @@ func TestHooks(t *testing.T) {
 		t.Errorf("open: %v", err)
 	}
 	fail(memfs.KindMap, memfs.FailBefore(nil))
-	if _, err := a.Map(1, false); !errors.Is(err, syscall.EIO) {
+	if _, err := a.Map(1); !errors.Is(err, syscall.EIO) {
 		t.Errorf("map: %v", err)
 	}
 }
@@ -280,9 +280,8 @@ func TestASyncThatFailedIsNotMadeGoodByAnother(t *testing.T) {
 		var m vfs.Mapping
 		if mapped {
 			var err error
-			m, err = a.Map(3*4096, true)
+			m, err = a.Map(3 * 4096)
 			testkit.Must(t, err)
-			store = func(off int64, s string) { copy(m.Bytes()[off:], s) }
 		}
 		store(0, "lost")
 		store(4096, "lost")
@@ -310,7 +309,7 @@ func TestASyncThatFailedIsNotMadeGoodByAnother(t *testing.T) {
 		if now := read(t, f, "a"); now[:4] != "lost" {
 			t.Errorf("mapped %v: the bytes are gone for readers too: %q", mapped, now[:4])
 		}
-		again, err := a.Map(3*4096, false) // as the next process does
+		again, err := a.Map(3 * 4096) // as the next process does
 		testkit.Must(t, err)
 		testkit.Must(t, a.Sync())
 		if got := read(t, f.CrashClone(memfs.OnlySynced), "a"); got[:4] != "\x00\x00\x00\x00" {
@@ -367,10 +366,7 @@ func TestWhatADiskWouldForgive(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
 	testkit.Must(t, a.Truncate(8192))
-	if _, err := a.Map(8192, true); !strings.Contains(fmt.Sprint(err), "neither allocated nor written") {
-		t.Errorf("a writable mapping of a hole: %v", err)
-	}
-	m, err := a.Map(8192, false)
+	m, err := a.Map(8192)
 	testkit.Must(t, err)
 	if err := a.Truncate(100); !errors.Is(err, syscall.EBUSY) {
 		t.Errorf("truncated below a mapping: %v", err)
@@ -428,12 +424,14 @@ func TestSyncBesideStores(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
 	testkit.Must(t, a.Allocate(16*4096))
-	m, err := a.Map(16*4096, true)
+	m, err := a.Map(16 * 4096)
 	testkit.Must(t, err)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for i := range m.Bytes() {
-			m.Bytes()[i] = 1
+			if _, err := a.WriteAt([]byte{1}, int64(i)); err != nil {
+				t.Error(err)
+			}
 		}
 	})
 	wg.Go(func() {
@@ -496,10 +494,11 @@ func BenchmarkCrashClone(b *testing.B) {
 	}
 	testkit.Must(b, f.SyncDir("/"))
 	a := open(b, f, "a", os.O_RDWR)
-	m, err := a.Map(512<<10, true)
+	_, err := a.Map(512 << 10)
 	testkit.Must(b, err)
 	for i := 0; b.Loop(); i++ {
-		m.Bytes()[i%(512<<10)]++
+		_, err = a.WriteAt([]byte{byte(i)}, int64(i%(512<<10)))
+		testkit.Must(b, err)
 		f.CrashClone(memfs.All)
 		f.CrashClone(memfs.OnlySynced)
 	}

@@ -12,18 +12,17 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// Create makes the file at start: the end of the last one, or any multiple of the file size in an empty queue. prepare,
-// where it is not nil, gets the file before anybody sees it. When Create returns, the file is durable under its name; the
-// error is vfs.ErrNoSpace when it does not fit on the disk, and then nothing is left of it.
-func (q *Queue) Create(start int64, prepare func(*File) error) (*File, error) {
-	return q.add(start, q.o.Reserve, prepare)
+// Create makes the file at start: the end of the last one, or any multiple of the file size in an empty queue. When
+// Create returns, the file is durable under its name; the error is vfs.ErrNoSpace when it does not fit on the disk, and
+// then nothing is left of it.
+func (q *Queue) Create(start int64) (*File, error) {
+	return q.add(start, q.o.Reserve)
 }
 
-// CreateSparse is Create for a full disk: no blocks are reserved yet. File.Reserve or Writable must come before the first
-// byte.
-func (q *Queue) CreateSparse(start int64) (*File, error) { return q.add(start, false, nil) }
+// CreateSparse is Create for a full disk: no blocks are reserved yet. File.Reserve must come before the first byte.
+func (q *Queue) CreateSparse(start int64) (*File, error) { return q.add(start, false) }
 
-func (q *Queue) add(start int64, reserve bool, prepare func(*File) error) (*File, error) {
+func (q *Queue) add(start int64, reserve bool) (*File, error) {
 	want := start
 	if last := q.Last(); last != nil {
 		want = last.End()
@@ -41,7 +40,7 @@ func (q *Queue) add(start int64, reserve bool, prepare func(*File) error) (*File
 			return nil, err
 		}
 	}
-	f, err := q.create(start, reserve, prepare)
+	f, err := q.create(start, reserve)
 	if err != nil {
 		return nil, fmt.Errorf("create file %s: %w", Name(start), err)
 	}
@@ -69,7 +68,7 @@ const (
 	leastFree = 40
 )
 
-func (q *Queue) create(start int64, reserve bool, prepare func(*File) error) (*File, error) {
+func (q *Queue) create(start int64, reserve bool) (*File, error) {
 	if n, limit := len(q.Files()), vfs.OpenLimit(); n >= limit-max(limit/keepFree, min(leastFree, limit/2)) {
 		return nil, vfs.ErrNoDescriptor.With("files", n).With("limit", limit).
 			WithRemedy("raise the limit of open files (ulimit -n) and restart: each file of a log stays open")
@@ -82,7 +81,7 @@ func (q *Queue) create(start int64, reserve bool, prepare func(*File) error) (*F
 	}
 	f := newFile(final, start, q.FileSize(), h, &q.reads)
 	f.queue, f.unreadable = q, q.o.Unreadable
-	err = q.fill(f, reserve, prepare)
+	err = q.fill(f, reserve)
 	if err == nil && name != final {
 		err = q.fsys.Rename(name, final)
 	}
@@ -102,15 +101,12 @@ func (q *Queue) create(start int64, reserve bool, prepare func(*File) error) (*F
 }
 
 // fill gives a new file its length, its map and its durable state.
-func (q *Queue) fill(f *File, reserve bool, prepare func(*File) error) error {
+func (q *Queue) fill(f *File, reserve bool) error {
 	var err error
 	if reserve {
 		err = f.Reserve()
 	} else {
 		err = f.file.Truncate(f.size)
-	}
-	if err == nil && prepare != nil {
-		err = prepare(f)
 	}
 	if err == nil && q.o.Mapped {
 		err = f.mapForReading()

@@ -19,8 +19,8 @@
 // the two ends, may run side by side. Find, First, Last, Files and the leases may be used by anybody at any time.
 // Unlink is a DropBefore that leaves the file open for its readers.
 //
-// Read the memory under Guard, or after Touch, and write to it with Store. Then a page that the disk cannot read, or has no space for,
-// is an error and does not end the process. A write to such a page makes it readable again.
+// Read the memory under Guard, or after Touch. Then a page that the disk cannot read is an error and does not end the
+// process. A write to such a page makes it readable again.
 //
 // Beside live traffic, call Load first. It waits for the disk in a system call, where a page fault would keep one of Go's
 // processors, and it reads ahead only where the readers of a file use a quarter of it or more.
@@ -30,7 +30,7 @@
 // that have gone longest without a further table are mapped anew in the background, which frees their tables. Above
 // 8 MiB, a reader that needs a further table waits for that. A file also loses its tables 15 to 30 seconds after its
 // last reader. Its addresses, its blanked pages and the page cache with its dirty pages stay as they are, so a reader
-// that holds its memory pays only a minor page fault. Stores into Writable's memory are not counted.
+// that holds its memory pays only a minor page fault.
 // The last two files of a queue, which live traffic reads, lose their tables last, and their readers wait only above
 // 10 MiB.
 //

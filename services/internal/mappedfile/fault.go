@@ -19,7 +19,7 @@ const sector = 4 << 10
 // repairs is what a File knows of the parts of it that are not as they should be.
 type repairs struct {
 	any     atomic.Bool // there are some
-	inPlace atomic.Bool // stores into the map need no new block
+	inPlace atomic.Bool // writes into reserved bytes need no new block
 	mu      sync.Mutex  // guards what follows, and is held while the mapping is replaced or closed
 	pages   []int64     // positions of pages that cannot be read, in order; their memory is zeros
 	// [from, to) holds bytes that should be zeros and could not be overwritten, as the disk was full.
@@ -78,7 +78,7 @@ func (f *File) blank(addr uintptr) bool {
 	if known {
 		return true // by somebody else, in the meantime
 	}
-	if f.mapping().Blank(pos, page) != nil {
+	if f.read.Blank(pos, page) != nil {
 		return false
 	}
 	f.repairs.pages = slices.Insert(f.repairs.pages, i, pos)
@@ -87,14 +87,6 @@ func (f *File) blank(addr uintptr) bool {
 		f.unreadable(f.damage(pos), f.start+pos, f.start+min(pos+page, f.size))
 	}
 	return true
-}
-
-// mapping returns the one whose memory is f.mem.
-func (f *File) mapping() vfs.Mapping {
-	if f.read != nil {
-		return f.read
-	}
-	return f.write
 }
 
 func (f *File) damage(pos int64) error {
@@ -164,26 +156,8 @@ func (r *repairs) next(pos, n int64) (int64, bool) {
 	return 0, false
 }
 
-// InPlace reports whether stores into Writable's memory need no new block; else use WriteAt and WritevAt, where a full disk is an
-// error and no signal.
+// InPlace reports whether a write into the reserved file needs no new block.
 func (f *File) InPlace() bool { return f.repairs.inPlace.Load() }
-
-// Store calls store, which writes to Writable's memory, and reports whether that worked; else use WriteAt or WritevAt. After a failure,
-// as of a full disk below a file that shares its blocks with a copy, any part may be written, and the file is not InPlace any more.
-func (f *File) Store(store func()) bool {
-	if f.repairs.any.Load() {
-		return false // only a write repairs
-	}
-	addr, cause := fault(store)
-	if cause == nil {
-		return true
-	}
-	if f.write == nil || !f.holds(f.write.Bytes(), addr) {
-		panic(cause)
-	}
-	f.repairs.inPlace.Store(false)
-	return false
-}
 
 // Discard is Zero for bytes behind the end of what is in use. Where a copy-on-write disk is too full for that, the next write that
 // begins at pos overwrites them; until then Settle fails, and the file must not count as closed cleanly.
@@ -269,7 +243,7 @@ func (f *File) renewPage(page int64) error {
 	if _, err := f.file.WriteAt(buf, page); err != nil {
 		return err
 	}
-	return f.mapping().Restore(page, int64(len(buf)))
+	return f.read.Restore(page, int64(len(buf)))
 }
 
 // written strikes [pos, pos+n) out of what Discard has left.

@@ -6,12 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/mappedfile"
@@ -25,11 +23,9 @@ func torn(t *testing.T, o mappedfile.Options) (f *mappedfile.File, half int64) {
 	o.FileSize, o.Mapped, o.Reserve = 2*half, true, true
 	dir := t.TempDir()
 	q := open(t, vfs.OS(), dir, o)
-	f, err := q.Create(0, nil)
+	f, err := q.Create(0)
 	testkit.Must(t, err)
 	_, err = f.WriteAt(bytes.Repeat([]byte("a"), int(2*half)), 0)
-	testkit.Must(t, err)
-	_, err = f.Writable()
 	testkit.Must(t, err)
 	testkit.Must(t, os.Truncate(filepath.Join(dir, mappedfile.Name(0)), half))
 	t.Cleanup(func() { testkit.Must(t, q.Close()) })
@@ -97,41 +93,6 @@ func TestGuardGoesOn(t *testing.T) {
 	mappedfile.Guard(nil, func() { panic("mine") })
 }
 
-// TestAStoreThatFails is reported, and from then on the file is for writes.
-func TestAStoreThatFails(t *testing.T) {
-	testmark.LinuxOnly(t)
-	f, half := torn(t, mappedfile.Options{})
-	mem, err := f.Writable()
-	testkit.Must(t, err)
-	if !f.Store(func() { mem[0] = 1 }) || !f.InPlace() {
-		t.Error("a store into a sound page failed")
-	}
-	if f.Store(func() { mem[half] = 1 }) || f.InPlace() {
-		t.Error("a store into a page without a block went well")
-	}
-}
-
-// TestAStoreIntoAPageThatWasUnreadable is refused, as readers would not see it, until a write has repaired the page.
-func TestAStoreIntoAPageThatWasUnreadable(t *testing.T) {
-	testmark.LinuxOnly(t)
-	f, half := torn(t, mappedfile.Options{})
-	mem, err := f.Writable()
-	testkit.Must(t, err)
-	f.Touch(half, 1)
-	fd, _ := f.Fd()
-	testkit.Must(t, syscall.Ftruncate(int(fd), 2*half)) // the disk can read it again
-	if !f.Store(func() { mem[half] = 'b' }) {
-		_, err := f.WriteAt([]byte("b"), half)
-		testkit.Must(t, err)
-	}
-	if got := f.Bytes()[half]; got != 'b' {
-		t.Errorf("readers see %q", got)
-	}
-	if !f.Store(func() { mem[half] = 'c' }) || f.Bytes()[half] != 'c' {
-		t.Error("no store is taken after the repair")
-	}
-}
-
 // TestDiscardOnAFullDisk: where zeros cannot be written, those that follow write them.
 func TestDiscardOnAFullDisk(t *testing.T) {
 	disk := memfs.New()
@@ -153,9 +114,6 @@ func TestDiscardOnAFullDisk(t *testing.T) {
 	full(true)
 	testkit.Must(t, f.Discard(100, 400))
 	testkit.WantError(t, f.Settle(), vfs.ErrNoSpace)
-	if f.Store(func() {}) {
-		t.Error("a store was taken where Settle writes zeros")
-	}
 	_, err := f.WriteAt([]byte("new"), 100)
 	testkit.WantError(t, err, vfs.ErrNoSpace)
 	full(false)
@@ -213,7 +171,7 @@ func TestRenewLeavesWhatCannotBeRead(t *testing.T) {
 	dir, page := t.TempDir(), int64(os.Getpagesize())
 	o := mappedfile.Options{FileSize: 4 * page, Mapped: true}
 	q := open(t, vfs.OS(), dir, o)
-	_, err := q.Create(0, nil)
+	_, err := q.Create(0)
 	testkit.Must(t, err)
 	testkit.Must(t, q.Close())
 	q = open(t, testkit.Unreadable(filepath.Base(dir)), dir, o)

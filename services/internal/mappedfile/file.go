@@ -26,7 +26,6 @@ type File struct {
 	size     int64
 	file     vfs.File
 	read     vfs.Mapping // nil when not mapped
-	write    vfs.Mapping // nil until Writable
 	mem      []byte
 	release  func() // Release, made once
 	reserved atomic.Bool
@@ -67,17 +66,13 @@ func (q *Queue) openFile(start int64) (*File, error) {
 	return f, nil
 }
 
-// mapForReading takes the writable mapping where there is one, so that readers do not fault in pages a second time.
 func (f *File) mapForReading() error {
-	if f.write == nil {
-		m, err := f.file.Map(f.size, false)
-		if err != nil {
-			return fmt.Errorf("map file: %w", err)
-		}
-		f.read = m
+	m, err := f.file.Map(f.size)
+	if err != nil {
+		return fmt.Errorf("map file: %w", err)
 	}
-	f.mem = f.mapping().Bytes()
-	if f.cache, _ = f.mapping().(vfs.Cache); f.cache != nil {
+	f.read, f.mem = m, m.Bytes()
+	if f.cache, _ = f.read.(vfs.Cache); f.cache != nil {
 		f.tables.present = make([]atomic.Uint64, (f.tableCount()+63)/64)
 	}
 	return nil
@@ -144,24 +139,6 @@ func (f *File) BytesFrom(pos, n int64) []byte {
 	return f.mem[pos:]
 }
 
-// Writable returns the mapped file for stores, which Bytes shows at once. It reserves the file first: vfs.ErrNoSpace when
-// it does not fit on the disk. Only the owner calls it, where the file is InPlace, and uses the memory, through Store, until the
-// file is removed or closed.
-func (f *File) Writable() ([]byte, error) {
-	if f.write != nil {
-		return f.write.Bytes(), nil
-	}
-	if err := f.Reserve(); err != nil {
-		return nil, err
-	}
-	m, err := f.file.Map(f.size, true)
-	if err != nil {
-		return nil, fmt.Errorf("map file for writing: %w", err)
-	}
-	f.write = m
-	return m.Bytes(), nil
-}
-
 // ReadAt reads at a position, without the mapping. Of a mapped file what the disk cannot read is zeros, see Unreadable.
 func (f *File) ReadAt(p []byte, pos int64) (int, error) {
 	n, err := f.file.ReadAt(p, pos)
@@ -206,7 +183,7 @@ func (f *File) outside(pos, n int64) error {
 	return fmt.Errorf("write %s: bytes [%d, %d) are outside of the file of %d", Name(f.start), pos, pos+n, f.size)
 }
 
-// Reserve allocates all blocks of the file, once; vfs.ErrNoSpace when they do not fit. Where the file is InPlace no write or store
+// Reserve allocates all blocks of the file, once; vfs.ErrNoSpace when they do not fit. Where the file is InPlace no write
 // into it needs another one.
 func (f *File) Reserve() error {
 	if f.reserved.Load() {
@@ -297,12 +274,10 @@ func (f *File) close(grace time.Duration) error {
 	f.repairs.mu.Lock() // waits for mapAnew
 	defer f.repairs.mu.Unlock()
 	var errs []error
-	for _, m := range []vfs.Mapping{f.read, f.write} {
-		if m != nil {
-			errs = append(errs, m.Close())
-		}
+	if f.read != nil {
+		errs = append(errs, f.read.Close())
 	}
-	f.read, f.write, f.mem = nil, nil, nil
+	f.read, f.mem = nil, nil
 	errs = append(errs, f.file.Close())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("close file: %w", err)

@@ -43,7 +43,7 @@ func filled(t testing.TB, fsys vfs.FS, dir string, o mappedfile.Options, n int) 
 	t.Helper()
 	q := open(t, fsys, dir, o)
 	for i := range n {
-		f, err := q.Create(int64(i)*size, nil)
+		f, err := q.Create(int64(i) * size)
 		testkit.Must(t, err)
 		_, err = f.WriteAt(letters(i), 0)
 		testkit.Must(t, err)
@@ -124,18 +124,16 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 		}
 	}
 	if o.Mapped {
-		mem, err := q.Last().Writable()
+		_, err := q.Last().WriteAt([]byte("written"), 10)
 		testkit.Must(t, err)
-		copy(mem[10:], "stored")
-		copy(mem[16:], "by map")
-		if !bytes.Contains(content(t, q.Last()), []byte("storedby map")) {
-			t.Error("a store through the map is not seen")
+		if !bytes.Contains(q.Last().Bytes(), []byte("written")) {
+			t.Error("a write is not seen through the map")
 		}
 	} else if q.First().Bytes() != nil {
 		t.Error("mapped although not asked for")
 	}
 	for _, start := range []int64{0, 3 * size, 5 * size, 4*size + 1, -size} {
-		_, err := q.Create(start, nil)
+		_, err := q.Create(start)
 		testkit.WantError(t, err, mappedfile.ErrMisplaced)
 	}
 	if _, err := q.First().WriteAt(make([]byte, 2), size-1); !strings.Contains(fmt.Sprint(err), "outside of the file") {
@@ -149,7 +147,7 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 	if got := content(t, q.Last()); !slices.Equal(starts(q), []int64{0, size}) || !bytes.Equal(got, append(letters(1)[:100], make([]byte, size-100)...)) {
 		t.Errorf("files at %v after a truncation", starts(q))
 	}
-	_, err := q.Create(2*size, nil)
+	_, err := q.Create(2 * size)
 	testkit.Must(t, err)
 	n, err := q.DropBefore(2*size - 1)
 	if n != 1 || err != nil || !slices.Equal(starts(q), []int64{size, 2 * size}) {
@@ -167,7 +165,7 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 	}
 	testkit.Must(t, q.RemoveFrom(0, nil))
 	testkit.Must(t, q.SetFileSize(2*size))
-	f, err := q.Create(6*size, nil)
+	f, err := q.Create(6 * size)
 	testkit.Must(t, err)
 	if f.End() != 8*size {
 		t.Errorf("end %d", f.End())
@@ -272,7 +270,7 @@ func TestCrashWhileMaking(t *testing.T) {
 			t.Errorf("%d files", n)
 		}
 		if len(q.Files()) == 1 {
-			_, err := q.Create(size, nil)
+			_, err := q.Create(size)
 			testkit.Must(t, err)
 		}
 		if !bytes.Equal(content(t, q.First()), letters(0)) || len(bytes.Trim(content(t, q.Last()), "\x00")) != 0 {
@@ -300,10 +298,7 @@ func TestCrashWhileMaking(t *testing.T) {
 				}
 				return memfs.Proceed
 			})
-			f, err := q.Create(size, func(f *mappedfile.File) error {
-				_, err := f.Writable()
-				return err
-			})
+			f, err := q.Create(size)
 			fsys.SetHook(nil)
 			if (err == nil) != (k == 0 || k > n) {
 				t.Errorf("step %d of %d: %v", k, n, err)
@@ -313,7 +308,7 @@ func TestCrashWhileMaking(t *testing.T) {
 					t.Errorf("step %d: a file after %v", k, err)
 				}
 				check(t, fsys.CrashClone(memfs.OnlySynced), 1)
-				if _, err = q.Create(size, nil); err != nil {
+				if _, err = q.Create(size); err != nil {
 					t.Errorf("step %d, again: %v", k, err)
 				}
 			}
@@ -335,15 +330,13 @@ func TestFullDisk(t *testing.T) {
 	fsys.SetQuota(3*size - 1)
 	q := filled(t, fsys, "/q", options(true), 2)
 	used := fsys.Used()
-	_, err := q.Create(2*size, nil)
+	_, err := q.Create(2 * size)
 	testkit.WantError(t, err, vfs.ErrNoSpace)
 	if fsys.Used() != used || len(q.Files()) != 2 {
 		t.Errorf("%d bytes used, %d before", fsys.Used(), used)
 	}
 	f, err := q.CreateSparse(2 * size)
 	testkit.Must(t, err)
-	_, err = f.Writable()
-	testkit.WantError(t, err, vfs.ErrNoSpace)
 	testkit.WantError(t, f.Reserve(), vfs.ErrNoSpace)
 	// The queue opens all the same, and may truncate.
 	testkit.Must(t, q.Close())
@@ -360,7 +353,7 @@ func TestFullDisk(t *testing.T) {
 		t.Error("not zeroed on a full disk")
 	}
 	fsys.SetQuota(0)
-	_, err = q.Create(2*size, nil)
+	_, err = q.Create(2 * size)
 	testkit.Must(t, err)
 	testkit.Must(t, q.Close())
 }
@@ -459,7 +452,7 @@ func TestFailedSync(t *testing.T) {
 				}
 				return memfs.Proceed
 			})
-			_, err := q.Create(2*size, nil)
+			_, err := q.Create(2 * size)
 			testkit.WantError(t, err, mappedfile.ErrSync)
 			if kind == memfs.KindSync {
 				testkit.WantError(t, q.SyncRange(0, 1), mappedfile.ErrSync)

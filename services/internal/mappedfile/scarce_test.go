@@ -15,14 +15,14 @@ func TestAQueueLeavesDescriptorsForOthers(t *testing.T) {
 	limit := vfs.OpenLimit()
 	var err error
 	for err == nil && len(q.Files()) < limit {
-		_, err = q.Create(int64(len(q.Files()))*q.FileSize(), nil)
+		_, err = q.Create(int64(len(q.Files())) * q.FileSize())
 	}
 	testkit.WantError(t, err, vfs.ErrNoDescriptor)
 	if free, want := limit-len(q.Files()), min(40, limit/2); free < want {
 		t.Errorf("%d of %d descriptors are left, want %d", free, limit, want)
 	}
 	lift()
-	_, err = q.Create(int64(len(q.Files()))*q.FileSize(), nil)
+	_, err = q.Create(int64(len(q.Files())) * q.FileSize())
 	testkit.Must(t, err)
 	testkit.Must(t, q.Close())
 }

@@ -190,7 +190,7 @@ func (f *File) mapAnew() {
 	}
 	restore := func(from, to int64) {
 		if from < to {
-			_ = f.mapping().Restore(from, to-from) // After a failure, the old mapping serves on.
+			_ = f.read.Restore(from, to-from) // After a failure, the old mapping serves on.
 		}
 	}
 	from := int64(0)

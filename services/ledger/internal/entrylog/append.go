@@ -129,7 +129,7 @@ func (l *Log) create(q *mappedfile.Queue, offset int64) error {
 	if q.Find(offset) != nil {
 		return nil
 	}
-	_, err := q.Create(offset-offset%q.FileSize(), nil)
+	_, err := q.Create(offset - offset%q.FileSize())
 	if errors.Is(err, mappedfile.ErrSync) {
 		return l.fail(err)
 	}

@@ -53,7 +53,7 @@ func (l *Log) makeNext() (*mappedfile.File, error) {
 	if last := l.queue.Last(); last == nil || last.End() != start {
 		return nil, nil
 	}
-	f, err := l.queue.Create(start, nil)
+	f, err := l.queue.Create(start)
 	if errors.Is(err, mappedfile.ErrSync) {
 		return nil, l.fail(err)
 	}

@@ -103,7 +103,7 @@ func (l *Log) appendToFile(batches []*Batch) (int, error) {
 		end = l.assign(b, end)
 	}
 	if l.o.SyncFlush { // A write to a page of zeros that has left the memory would have to read it first.
-		l.pages.Use(l.tail, pos, total, l.lastStamp)
+		l.pages.Use(l.tail, pos, total)
 	}
 	written, err := l.tail.WritevAt(l.pieces, pos)
 	clear(l.pieces)
@@ -249,7 +249,7 @@ func (l *Log) fileAt(offset int64) (*mappedfile.File, error) {
 	if f := l.queue.Find(offset); f != nil {
 		return f, nil
 	}
-	f, err := l.queue.Create(offset, nil)
+	f, err := l.queue.Create(offset)
 	if errors.Is(err, mappedfile.ErrSync) {
 		return nil, l.fail(err)
 	}

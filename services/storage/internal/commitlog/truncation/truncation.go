@@ -74,7 +74,7 @@ func Apply(fsys vfs.FS, root string, q *mappedfile.Queue, c Op) error {
 		err = q.Truncate(c.NewEnd)
 	case c.NewEnd > 0:
 		// An empty file says where the log begins.
-		if _, err = q.Create(c.NewEnd, nil); errors.Is(err, vfs.ErrNoSpace) {
+		if _, err = q.Create(c.NewEnd); errors.Is(err, vfs.ErrNoSpace) {
 			_, err = q.CreateSparse(c.NewEnd)
 		}
 	}
