@@ -268,7 +268,8 @@ func ask[Q, R, O any](
 ) (resp R, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, dq.b.o.Timeout)
 	defer cancel()
-	err := dq.co.AtStorage(ctx, dq.epoch, func(s storagev1.MessageServiceClient) (err error) {
+	by := &coordinator.Serving{Epoch: dq.epoch}
+	err := dq.co.AtStorage(ctx, by, func(s storagev1.MessageServiceClient) (err error) {
 		resp, err = method(s, ctx, req)
 		return err
 	})

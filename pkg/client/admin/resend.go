@@ -25,6 +25,9 @@ type ResendOptions struct {
 	Again bool
 	// DryRun only says what would be sent.
 	DryRun bool
+	// Progress, unless nil, is called with the totals after each batch. These calls do not overlap, and their argument
+	// is valid only until they return.
+	Progress func(ResendResult)
 }
 
 // Resent is what a broker group has done.
@@ -65,14 +68,6 @@ func (r ResendResult) Total() (sum Resent) {
 // and properties, and get all their attempts anew. Each broker group remembers in its log what it has sent, so a call
 // that has failed or was interrupted can be repeated, and sends no message twice.
 func (c *Cluster) Resend(ctx context.Context, q DeadLetterQuery, o ResendOptions) (ResendResult, error) {
-	return c.ResendWithProgress(ctx, q, o, func(ResendResult) {})
-}
-
-// ResendWithProgress is Resend, and calls progress with the totals after each batch. These calls do not overlap, and
-// their argument is valid only until they return.
-func (c *Cluster) ResendWithProgress(
-	ctx context.Context, q DeadLetterQuery, o ResendOptions, progress func(ResendResult),
-) (ResendResult, error) {
 	if err := cmp.Or(q.check(), c.Layout().mixed); err != nil {
 		return ResendResult{}, err
 	}
@@ -87,7 +82,9 @@ func (c *Cluster) ResendWithProgress(
 				mu.Lock()
 				defer mu.Unlock()
 				result.set(b.Name, done)
-				progress(result)
+				if o.Progress != nil {
+					o.Progress(result)
+				}
 			})
 		}
 		mu.Lock()

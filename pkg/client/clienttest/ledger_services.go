@@ -212,26 +212,6 @@ func (n *LedgerNode) Status(context.Context, *ledgerv1.StatusRequest) (*ledgerv1
 	return st, nil
 }
 
-// WatchStatus implements LedgerAdminService.
-func (n *LedgerNode) WatchStatus(req *ledgerv1.WatchStatusRequest, stream grpc.ServerStreamingServer[ledgerv1.WatchStatusResponse]) error {
-	tick := time.NewTicker(max(req.GetInterval().AsDuration(), time.Millisecond))
-	defer tick.Stop()
-	for {
-		st, err := n.Status(stream.Context(), nil)
-		if err == nil {
-			err = stream.Send(&ledgerv1.WatchStatusResponse{Status: st})
-		}
-		if err != nil {
-			return err
-		}
-		select {
-		case <-tick.C:
-		case <-stream.Context().Done():
-			return stream.Context().Err()
-		}
-	}
-}
-
 // Bootstrap implements LedgerAdminService: of a log that is empty.
 func (n *LedgerNode) Bootstrap(_ context.Context, req *ledgerv1.BootstrapRequest) (*ledgerv1.BootstrapResponse, error) {
 	if len(n.group.Entries()) > 0 {

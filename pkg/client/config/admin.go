@@ -62,14 +62,6 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	return st, nodes.Explain(err, a.n.addr)
 }
 
-// Sync runs a round of a slave now and returns where its tables stand then.
-func (a *Admin) Sync(ctx context.Context) ([]*KindStatus, error) {
-	ctx, cancel := a.c.bounded(ctx)
-	defer cancel()
-	resp, err := a.n.admin.Sync(ctx, &configsyncv1.SyncRequest{})
-	return resp.GetKinds(), nodes.Explain(err, a.n.addr)
-}
-
 // Export returns the node's tables as RocketMQ's files hold them; no kinds: all.
 func (a *Admin) Export(ctx context.Context, kinds ...Kind) ([]*File, error) {
 	return a.export(ctx, &configsyncv1.ExportRequest{Kinds: kinds})

@@ -315,9 +315,6 @@ func TestAdmin(t *testing.T) {
 	if st, err := a.Status(ctx); err != nil || !st.GetOpen() || len(st.GetKinds()) != 4 {
 		t.Errorf("%v, %v", st, err)
 	}
-	if kinds, err := a.Sync(ctx); err != nil || len(kinds) != 4 {
-		t.Errorf("%v, %v", kinds, err)
-	}
 	files, err := a.Export(ctx)
 	if err != nil || len(files) != 4 || files[0].Name != "topics.json" || !strings.Contains(string(files[0].Data), `"some-topic"`) || string(files[3].Data) != "{}\n" {
 		t.Errorf("%v, %v", files, err)

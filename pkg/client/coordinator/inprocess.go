@@ -64,7 +64,7 @@ func (c *Client) PullAtOnce(
 	return resp
 }
 
-// CallStorage is AtStorageOf for a call that has another form for a storage in the caller's process. inProcess returns
+// CallStorage is AtStorage for a call that has another form for a storage in the caller's process. inProcess returns
 // that form, or nil unless the process holds the storage at the address.
 func (c *Client) CallStorage(
 	ctx context.Context, by *Serving, inProcess func(addr string) func(context.Context) error,

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -31,11 +30,6 @@ type Serving = configsyncv1.Serving
 var ErrOtherLog = errdefs.New(errdefs.Unavailable, "OTHER_LOG", "the storage has begun another epoch").
 	WithRemedy("ask the next coordinator about the position")
 
-// RelayPullers is ServePullers for a caller that needs only the epoch.
-func (c *Client) RelayPullers(ctx context.Context, serve func(stream PullerStream, epoch int64) error) error {
-	return c.ServePullers(ctx, func(stream PullerStream, by *Serving) error { return serve(stream, by.GetEpoch()) })
-}
-
 // ServePullers calls serve with a stream to each coordinator in turn. serve returns the error of the stream.
 // ServePullers returns when ctx ends, or after an error that is no outage.
 func (c *Client) ServePullers(ctx context.Context, serve func(PullerStream, *Serving) error) error {
@@ -49,7 +43,7 @@ func (c *Client) ServePullers(ctx context.Context, serve func(PullerStream, *Ser
 		}
 		first, err := stream.Recv()
 		if err == nil {
-			err = serve(stream, cmp.Or(first.GetServing(), &Serving{Epoch: first.GetEpoch()}))
+			err = serve(stream, first.GetServing())
 		}
 		if errors.Is(err, io.EOF) {
 			return errStreamEnded
@@ -66,15 +60,8 @@ func (c *Client) LockQueues(
 	return resp.GetHeld(), err
 }
 
-// Position says where a puller of a group begins in a queue.
+// Position says where a puller of a group begins in a queue or, with a claim, whether it may go on where it is.
 func (c *Client) Position(
-	ctx context.Context, group, topic string, queueID int32,
-) (*configsyncv1.QueryPositionResponse, error) {
-	return c.CheckPosition(ctx, group, topic, queueID, nil)
-}
-
-// CheckPosition says whether a puller may go on where it is.
-func (c *Client) CheckPosition(
 	ctx context.Context, group, topic string, queueID int32, claim *configsyncv1.PositionClaim,
 ) (*configsyncv1.QueryPositionResponse, error) {
 	req := &positionRequest{Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID}, Claim: claim}
@@ -99,13 +86,9 @@ func (c *Client) Commit(
 	return resp, err
 }
 
-// AtStorage calls read with the master of an epoch or of a later one, and again after an outage until ctx ends.
-func (c *Client) AtStorage(ctx context.Context, epoch int64, read func(storagev1.MessageServiceClient) error) error {
-	return c.AtStorageOf(ctx, &Serving{Epoch: epoch}, read)
-}
-
-// AtStorageOf is AtStorage for the epoch of a coordinator, or for the storage beside one that stands in.
-func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storagev1.MessageServiceClient) error) error {
+// AtStorage calls read with the master of a coordinator's epoch or of a later one, or with the storage beside a
+// coordinator that stands in. It calls read again after an outage until ctx ends.
+func (c *Client) AtStorage(ctx context.Context, by *Serving, read func(storagev1.MessageServiceClient) error) error {
 	return c.persist(ctx, sourceOf(by, by.StandIn), func(m *master) error { return read(m.Msg) })
 }
 
@@ -113,13 +96,6 @@ func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storage
 // ErrOtherLog where the offset may mean other messages. inProcess returns nil unless the caller's process holds the
 // storage at the address. An outage that lasts for 2.5 s is returned, as the position may need a new check by then.
 func (c *Client) Pull(
-	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
-) (*storagev1.GetResponse, error) {
-	return c.PullWith(ctx, by, req, inProcess)
-}
-
-// PullWith is Pull with options for the gRPC call to the serving storage.
-func (c *Client) PullWith(
 	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
 	opts ...grpc.CallOption,
 ) (resp *storagev1.GetResponse, err error) {

@@ -3,15 +3,10 @@ package ledger
 import (
 	"context"
 	"errors"
-	"time"
-
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
-	"github.com/tandemlog/tandem/pkg/client/internal/watchdog"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // Admin looks after one node. All methods may be called concurrently.
@@ -44,21 +39,6 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	defer cancel()
 	st, err := a.n.Admin.Status(ctx, &ledgerv1.StatusRequest{})
 	return st, nodes.Explain(err, a.n.Addr)
-}
-
-// WatchStatus calls f with the status now and then every interval (100 ms to 1 h; 0: 1 s), until f returns an error, ctx ends
-// or the stream breaks.
-func (a *Admin) WatchStatus(ctx context.Context, interval time.Duration, f func(*NodeStatus) error) error {
-	req := &ledgerv1.WatchStatusRequest{}
-	if interval > 0 {
-		req.Interval = durationpb.New(interval)
-	}
-	silence := max(interval, time.Second) + a.c.o.Timeout
-	each := func(resp *ledgerv1.WatchStatusResponse) error { return f(resp.GetStatus()) }
-	if err := watchdog.Receive(ctx, silence, ErrStalled, a.n.Addr, a.n.Admin.WatchStatus, req, each); err != nil {
-		return err
-	}
-	return errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the node ended the stream").With("address", a.n.Addr)
 }
 
 // Bootstrap makes the node and the members that it is configured with a new group. All of them must answer and hold nothing.

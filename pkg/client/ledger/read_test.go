@@ -210,19 +210,8 @@ func TestAdmin(t *testing.T) {
 	if err != nil || ledger.RoleName(st.GetRole()) != "leader" || len(st.GetFollowers()) != 2 || ledger.PushStateName(st.GetFollowers()[0].GetState()) != "APPEND" {
 		t.Errorf("%v, %v", st, err)
 	}
-	seen := 0
-	err = must(t, c, "").WatchStatus(t.Context(), 100*time.Millisecond, func(st *ledger.NodeStatus) error {
-		seen++
-		if seen == 3 {
-			return errEnough
-		}
-		if st.GetId() != "n1" {
-			t.Errorf("%v", st)
-		}
-		return nil
-	})
-	if !errors.Is(err, errEnough) {
-		t.Error(err)
+	if st, err := must(t, c, "").Status(t.Context()); err != nil || st.GetId() != "n1" {
+		t.Errorf("%v, %v", st, err)
 	}
 	moved, err := c.Transfer(t.Context(), "n2") // only n1 is known, which names n0
 	if err != nil || moved.GetTarget() != "n2" || moved.GetTerm() != 1 {

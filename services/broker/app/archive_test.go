@@ -45,7 +45,7 @@ func TestAPointHasTheTablesAndTheAccounts(t *testing.T) {
 			accounts := need(rightsAt.ExportRights(g.ctx, &configsyncv1.ExportRightsRequest{}))(t).GetDocument()
 			b := need(bucket.Open(bucket.Config{URL: dir}))(t)
 			testkit.Eventually(t, "a point with the message, the topic and the accounts", func() (found bool) {
-				for _, log := range need(remote.Logs(g.ctx, b))(t) {
+				for _, log := range need(remote.Logs(g.ctx, b, "", ""))(t) {
 					objects := remote.New(b, log)
 					g.is("the listing", objects.List(g.ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
 						p := need(objects.ReadPoint(g.ctx, n))(t)

@@ -25,7 +25,7 @@ func CheckCommand(program, name string) service.Command[Config] {
 			"nothing. DIR is the data directory, by default the configured one. With -json, each finding is a line " +
 			"of JSON.",
 		Run: func(_ context.Context, c *Config, args []string, out io.Writer) error {
-			dir, asJSON, err := checkargs.ReadAs(program, name, checkUsage, c.StorePathRootDir, args, out)
+			dir, asJSON, err := checkargs.Read(program, name, checkUsage, c.StorePathRootDir, args, out)
 			if err != nil {
 				return err
 			}

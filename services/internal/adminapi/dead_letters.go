@@ -109,9 +109,10 @@ func (s messageService) ResendDeadLetters(
 			return err
 		}
 		options := admin.ResendOptions{Again: req.GetAgain(), DryRun: req.GetValidateOnly()}
-		result, err := c.ResendWithProgress(ctx, q, options, func(soFar admin.ResendResult) {
+		options.Progress = func(soFar admin.ResendResult) {
 			_ = stream.Send(resendResponseOf(soFar)) // A broken stream ends ctx, and with it the work.
-		})
+		}
+		result, err := c.Resend(ctx, q, options)
 		if len(result.Brokers)+len(result.Missing) == 0 {
 			if err == nil {
 				err = c.CheckGroup(ctx, q.Group)

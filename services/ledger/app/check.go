@@ -40,7 +40,7 @@ const checkUsage = `Checks the entries, the index and the promises in DIR (defau
 not checked: a process uses the folder, it cannot be read, or it has a form that the next start refuses.`
 
 func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out io.Writer) error {
-	dir, asJSON, err := checkargs.Read("ledger", checkUsage, c.StorePath, args, out)
+	dir, asJSON, err := checkargs.Read("ledger", "check", checkUsage, c.StorePath, args, out)
 	if err != nil {
 		return err
 	}

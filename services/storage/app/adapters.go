@@ -69,7 +69,7 @@ func (l roleLog) Rollback(to, epoch, keep int64) error {
 func (l roleLog) RecordStart(offset int64) (int64, error) { return l.dispatch.RecordStart(offset) }
 
 func (l roleLog) CompleteEnd() (int64, error) {
-	return l.CompleteEndFrom(l.dispatch.Dispatched().Load())
+	return l.Intact.CompleteEnd(l.dispatch.Dispatched().Load())
 }
 
 func (l roleLog) Ready() error { return l.dispatch.Ready() }

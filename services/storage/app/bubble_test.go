@@ -546,3 +546,5 @@ func (c *cell) disk() testkit.Store { return testkit.Store{FS: c.fs, Dir: bubble
 func (p *process) TakeOver(context.Context, string, epoch.DrainRequest) (int64, error) {
 	return 0, mastership.ErrNotTakenOver // these groups have no ha.failover
 }
+
+func (l bubbleLog) CompleteEnd() (int64, error) { return l.Log.CompleteEnd(0) }

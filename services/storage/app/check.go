@@ -48,7 +48,7 @@ not checked: a process uses the folder, it cannot be read, or it has a form that
 
 // runCheck checks the folder that args name. Progress goes to term unless that is nil.
 func runCheck(ctx context.Context, fsys vfs.FS, c *Config, program string, args []string, out, term io.Writer) error {
-	dir, asJSON, err := checkargs.Read(program, checkUsage, c.StorePathRootDir, args, out)
+	dir, asJSON, err := checkargs.Read(program, "check", checkUsage, c.StorePathRootDir, args, out)
 	if err != nil {
 		return err
 	}

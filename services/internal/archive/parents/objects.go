@@ -67,7 +67,7 @@ type Unpinned struct {
 
 // Unpin makes the restored group with a log id give up its parents, as far as the archives are in a bucket.
 func Unpin(ctx context.Context, b bucket.Bucket, logID uint64, now int64) (u Unpinned, err error) {
-	logs, err := remote.Logs(ctx, b)
+	logs, err := remote.Logs(ctx, b, "", "")
 	if err != nil {
 		return u, err
 	}

@@ -45,7 +45,7 @@ func (f *Finder) origin() (o Origin, _ error) {
 
 // search returns the parents of a log with an origin, or nil if the node's bucket has none.
 func (f *Finder) search(ctx context.Context, own remote.Log, o Origin) ([]Parent, error) {
-	logs, err := remote.LogsOf(ctx, f.own, own.Cluster, own.Broker)
+	logs, err := remote.Logs(ctx, f.own, own.Cluster, own.Broker)
 	if err != nil {
 		return nil, err
 	}

@@ -146,7 +146,7 @@ func TestAParentAtAnotherAddress(t *testing.T) {
 
 	testkit.Must(t, os.RemoveAll(filepath.Join(p.URL, "east")))
 	testkit.Must(t, found.Pin(ctx, childEpoch, 1))
-	if logs, _ := remote.Logs(ctx, other); len(logs) > 0 {
+	if logs, _ := remote.Logs(ctx, other, "", ""); len(logs) > 0 {
 		t.Errorf("a pin has brought the deleted %v back", logs)
 	}
 

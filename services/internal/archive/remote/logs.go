@@ -18,10 +18,8 @@ var errTooManyFolders = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_TOO_MAN
 	WithRemedy("use the whole archive.url of the nodes, with its prefix, or name the broker group with --broker")
 
 // Logs returns the logs that have objects in a bucket, sorted by the names of their folders.
-func Logs(ctx context.Context, b bucket.Bucket) ([]Log, error) { return LogsOf(ctx, b, "", "") }
-
-// LogsOf is like [Logs] for one cluster and one broker group. An empty name stands for all.
-func LogsOf(ctx context.Context, b bucket.Bucket, cluster, broker string) ([]Log, error) {
+// It looks at one cluster and one broker group; an empty name stands for all.
+func Logs(ctx context.Context, b bucket.Bucket, cluster, broker string) ([]Log, error) {
 	folders, spelled := []string{""}, strings.Split(Log{Cluster: cluster, Broker: broker}.prefix(), "/")
 	for level, name := range []string{cluster, broker, ""} {
 		var below []string

@@ -175,7 +175,7 @@ func TestTheLogsOfABucket(t *testing.T) {
 	} {
 		b.Put(t.Context(), key, nil)
 	}
-	if got, err := Logs(t.Context(), byFolder{b}); !slices.Equal(got, want) || err != nil {
+	if got, err := Logs(t.Context(), byFolder{b}, "", ""); !slices.Equal(got, want) || err != nil {
 		t.Errorf("%v, %v", got, err)
 	}
 	if got := want[1].String(); !strings.HasSuffix(got, "c/a/0000000000000001") {
@@ -256,10 +256,10 @@ func TestOtherProgramsFoldersCostFewRequests(t *testing.T) {
 	for i := range maxFolders {
 		b.Put(t.Context(), fmt.Sprint("users/", i, "/photo"), nil)
 	}
-	if _, err := Logs(t.Context(), b); !errors.Is(err, errTooManyFolders) {
+	if _, err := Logs(t.Context(), b, "", ""); !errors.Is(err, errTooManyFolders) {
 		t.Errorf("the search for all logs ends with %v", err)
 	}
-	got, err := LogsOf(t.Context(), b, "", log.Broker)
+	got, err := Logs(t.Context(), b, "", log.Broker)
 	if requests := b.Requests(buckettest.List); err != nil || !slices.Equal(got, []Log{log}) || requests > 8 {
 		t.Errorf("%d requests find %v, %v", requests, got, err)
 	}

@@ -56,9 +56,9 @@ func identityOf(l remote.Log, epoch uint64) Identity {
 // logs returns the chosen logs, of which there is at least one.
 func (s Source) logs(ctx context.Context) ([]remote.Log, error) {
 	b := bucket.Patient(s.Bucket, s.Patience)
-	all, err := remote.LogsOf(ctx, b, "", s.Broker)
+	all, err := remote.Logs(ctx, b, "", s.Broker)
 	if err == nil && len(all) == 0 && s.Broker != "" { // The error names the other logs.
-		all, err = remote.Logs(ctx, b)
+		all, err = remote.Logs(ctx, b, "", "")
 	}
 	if err != nil {
 		return nil, err

@@ -200,7 +200,7 @@ func (c consumeClient) fetch(
 	onLane := &lane.Placement{
 		Added: room.PerRecord, Fits: room.Fits, Buffer: func(size int) []byte { return got.Allocate(room, size) },
 	}
-	resp, err := c.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {
+	resp, err := c.Pull(ctx, by, req, func(addr string) coordinator.InProcessRead {
 		got = ReadResult{} // An earlier try may have left buffers.
 		storage := storageAt(c.network, addr)
 		if storage == nil {

@@ -14,12 +14,7 @@ const Usage = "[-json] [DIR]"
 
 // Read returns the folder that args name, dir where they name none, and whether the answer shall be JSON, one object a line. After
 // -h, about has been written to out and the error is flag.ErrHelp.
-func Read(service, about, dir string, args []string, out io.Writer) (folder string, asJSON bool, err error) {
-	return ReadAs(service, "check", about, dir, args, out)
-}
-
-// ReadAs is Read for a command that the program offers under another name than "check".
-func ReadAs(program, command, about, dir string, args []string, out io.Writer) (folder string, asJSON bool, err error) {
+func Read(program, command, about, dir string, args []string, out io.Writer) (folder string, asJSON bool, err error) {
 	fs := flag.NewFlagSet(command, flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.BoolVar(&asJSON, "json", false, "one JSON object a line")

@@ -24,7 +24,7 @@ func TestRead(t *testing.T) {
 		"-x":         {err: "not defined: -x; usage: storage"},
 	} {
 		var out strings.Builder
-		dir, asJSON, err := checkargs.Read("storage", "Checks.", "/data", strings.Fields(args), &out)
+		dir, asJSON, err := checkargs.Read("storage", "check", "Checks.", "/data", strings.Fields(args), &out)
 		if dir != want.dir || asJSON != want.json || out.Len() > 0 || (err != nil) != (want.err != "") {
 			t.Errorf("%s: %q, %t, %v, %q", args, dir, asJSON, err, out.String())
 		}
@@ -33,7 +33,7 @@ func TestRead(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	if _, _, err := checkargs.Read("storage", "Checks.", "/data", []string{"-h"}, &out); !errors.Is(err, flag.ErrHelp) || out.String() != "usage: storage [flags] check [-json] [DIR]\n\nChecks.\n" {
+	if _, _, err := checkargs.Read("storage", "check", "Checks.", "/data", []string{"-h"}, &out); !errors.Is(err, flag.ErrHelp) || out.String() != "usage: storage [flags] check [-json] [DIR]\n\nChecks.\n" {
 		t.Errorf("%v, %q", err, out.String())
 	}
 }

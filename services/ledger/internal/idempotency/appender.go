@@ -20,7 +20,7 @@ import (
 
 // Group is what an Appender needs of node.Node.
 type Group interface {
-	ProposeIn(ctx context.Context, term raft.Term, entries []raft.Entry, callers ...*spans.Caller) (node.Proposal, error)
+	Propose(ctx context.Context, term raft.Term, entries []raft.Entry, callers ...*spans.Caller) (node.Proposal, error)
 	Read(ctx context.Context) (raft.Index, error)
 	Soft() consensus.SoftState
 	Committed() *watermark.Mark
@@ -228,7 +228,7 @@ func (a *Appender) settle(ctx context.Context) {
 func (a *Appender) propose(ctx context.Context, term raft.Term, b *proposal) (node.Proposal, error) {
 	deadline := time.Now().Add(pendingWait)
 	for {
-		got, err := a.group.ProposeIn(ctx, term, b.entries, b.callers...)
+		got, err := a.group.Propose(ctx, term, b.entries, b.callers...)
 		if !errors.Is(err, node.ErrPendingFull) || time.Now().After(deadline) {
 			return got, err
 		}

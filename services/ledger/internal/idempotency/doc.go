@@ -1,7 +1,7 @@
 // Package idempotency takes clients' appends to the node. An append with a key is stored in the log exactly once, however often
 // the client repeats it, also after a change of leader and a restart.
 //
-//	Append ─▶ queue ─▶ Run: known? ─ no ─▶ ProposeIn(term) ─▶ Pending.Wait ~ committed
+//	Append ─▶ queue ─▶ Run: known? ─ no ─▶ Propose(term) ───▶ Pending.Wait ~ committed
 //	                         │ yes: its index                        │
 //	                         ▼                                       ▼
 //	                window: keys of the last entries ◀─ follow ─ committed entries (log)

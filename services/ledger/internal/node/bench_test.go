@@ -43,7 +43,7 @@ func BenchmarkPropose(b *testing.B) {
 	b.ResetTimer()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			p, err := n.Propose(ctx, batchOf(body))
+			p, err := n.Propose(ctx, raft.NoTerm, batchOf(body))
 			if err == nil {
 				err = p.Wait(ctx)
 			}

@@ -149,7 +149,7 @@ func TestSlowComparison(t *testing.T) {
 		old := c.leader()
 		c.isolate(old.id, true)
 		for range 20 { // a tail of its own
-			if _, err := old.node.Propose(t.Context(), batchOf(slices.Repeat([]string{"lost"}, 20)...)); err != nil {
+			if _, err := old.node.Propose(t.Context(), raft.NoTerm, batchOf(slices.Repeat([]string{"lost"}, 20)...)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -419,7 +419,7 @@ func TestFormerLeadersEntry(t *testing.T) {
 		c.settle(c.put("x"))
 		old := c.leader()
 		c.lose(func(m *raft.Message) bool { return m.Type == raft.AppendAnswer })
-		p, err := old.node.Propose(t.Context(), batchOf("y"))
+		p, err := old.node.Propose(t.Context(), raft.NoTerm, batchOf("y"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -451,7 +451,7 @@ func TestOwnEntryOfADeadLeader(t *testing.T) {
 		old := c.leader()
 		c.settle(raft.Index(old.node.Committed().Load()))
 		c.isolate(old.id, true)
-		p, err := old.node.Propose(t.Context(), batchOf("lost"))
+		p, err := old.node.Propose(t.Context(), raft.NoTerm, batchOf("lost"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -104,13 +104,10 @@ func (p *Proposal) Committed() bool { return p.mark.Load() >= int64(p.Last) }
 // ownership of the payloads. Each payload must begin with the log's entry header, which the caller makes with entry.New
 // or entry.Prepare. The log later writes the index, the term and the position into that header. If Propose returns
 // ctx's error, the entries may or may not have been appended. After any other error they were not appended.
-func (n *Node) Propose(ctx context.Context, entries []raft.Entry) (Proposal, error) {
-	return n.ProposeIn(ctx, raft.NoTerm, entries)
-}
-
-// ProposeIn is like Propose, but returns ErrNotLeader unless this node leads in the given term. The replication of the
-// entries appears in the traces of callers, which must be in the order of their entries.
-func (n *Node) ProposeIn(
+//
+// With a term other than raft.NoTerm, it returns ErrNotLeader unless this node leads in that term. The replication of
+// the entries appears in the traces of callers, which must be in the order of their entries.
+func (n *Node) Propose(
 	ctx context.Context, term raft.Term, entries []raft.Entry, callers ...*spans.Caller,
 ) (Proposal, error) {
 	c := n.newCall(callPropose)

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
@@ -84,7 +85,7 @@ func TestLeaderWithAHungDiskIsReplaced(t *testing.T) {
 		c.settle(c.put("first"))
 		old := c.leader()
 		old.flushDelay.Store(int64(10 * time.Second))
-		p, err := old.node.Propose(t.Context(), batchOf("x"))
+		p, err := old.node.Propose(t.Context(), raft.NoTerm, batchOf("x"))
 		testkit.Must(t, err)
 		pass(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)

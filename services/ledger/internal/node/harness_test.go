@@ -268,7 +268,7 @@ func batchOf(bodies ...string) []raft.Entry {
 
 // put appends and waits for the commit.
 func (m *member) put(ctx context.Context, bodies ...string) (raft.Index, error) {
-	p, err := m.node.Propose(ctx, batchOf(bodies...))
+	p, err := m.node.Propose(ctx, raft.NoTerm, batchOf(bodies...))
 	if err != nil {
 		return raft.NoIndex, err
 	}

@@ -15,7 +15,7 @@ func TestProposeInATerm(t *testing.T) {
 		c.settle(c.put("x")) // only who has appended can take over
 		first, to := c.leader(), c.follower()
 		term := first.node.Soft().Term
-		if _, err := first.node.ProposeIn(t.Context(), term, batchOf("y")); err != nil {
+		if _, err := first.node.Propose(t.Context(), term, batchOf("y")); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Must(t, first.node.Transfer(t.Context(), to.id))
@@ -26,10 +26,10 @@ func TestProposeInATerm(t *testing.T) {
 			t.Fatalf("%s leads", c.leader().id)
 		}
 		for _, old := range []raft.Term{term, term + 1, first.node.Soft().Term + 1} {
-			_, err := first.node.ProposeIn(t.Context(), old, batchOf("no"))
+			_, err := first.node.Propose(t.Context(), old, batchOf("no"))
 			testkit.WantError(t, err, node.ErrNotLeader)
 		}
-		if _, err := first.node.ProposeIn(t.Context(), first.node.Soft().Term, batchOf("yes")); err != nil {
+		if _, err := first.node.Propose(t.Context(), first.node.Soft().Term, batchOf("yes")); err != nil {
 			t.Error(err)
 		}
 		if got := c.put("end"); got != last+2 {

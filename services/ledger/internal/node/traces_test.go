@@ -84,7 +84,7 @@ func (g *tracedGroup) propose(n int) {
 		span.End()
 	}
 	entries := batchOf(slices.Repeat([]string{"body"}, n)...)
-	if _, err := g.first.node.ProposeIn(g.t.Context(), raft.NoTerm, entries, callers...); err != nil {
+	if _, err := g.first.node.Propose(g.t.Context(), raft.NoTerm, entries, callers...); err != nil {
 		g.t.Fatal(err)
 	}
 }

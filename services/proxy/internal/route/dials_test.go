@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
@@ -48,7 +49,10 @@ func TestOnlyReadsHaveASecondConnection(t *testing.T) {
 		calls.Go(func() { _, _ = b.storage.FindMaster(ctx) })
 		calls.Go(func() { _, _ = b.configSync.FindMaster(ctx) })
 		calls.Go(func() { _, _ = b.Coordinator.Describe(ctx, "group") })
-		calls.Go(func() { _ = b.Coordinator.AtStorage(ctx, 1, func(storagev1.MessageServiceClient) error { return nil }) })
+		calls.Go(func() {
+			by := &coordinator.Serving{Epoch: 1}
+			_ = b.Coordinator.AtStorage(ctx, by, func(storagev1.MessageServiceClient) error { return nil })
+		})
 		calls.Wait()
 		if err := c.Close(); err != nil {
 			t.Error(err)

@@ -64,7 +64,7 @@ func openGolden(t *testing.T, root string, ahead bool, end int64) *commitlog.Rec
 	if l.FileSize() != 256<<10 {
 		t.Errorf("file size %d", l.FileSize())
 	}
-	if complete, err := l.CompleteEnd(); err != nil || complete != end {
+	if complete, err := l.CompleteEnd(0); err != nil || complete != end {
 		t.Errorf("complete end %d, %v", complete, err)
 	}
 	testkit.Must(t, stop())

@@ -75,11 +75,9 @@ func truncateBehind(files []*mappedfile.File, end, limit int64, machineDown bool
 
 // CompleteEnd returns the offset after the last complete record. It is below End where a slave's stream has stopped inside a
 // record: before this node writes records of its own the log must be truncated there.
-func (l *Log) CompleteEnd() (int64, error) { return l.CompleteEndFrom(0) }
-
-// CompleteEndFrom is CompleteEnd for a caller that knows where a record near the end begins. That spares the walk through
-// the last file when the log is complete; no truncation relies on it.
-func (l *Log) CompleteEndFrom(known int64) (int64, error) {
+// known is 0, or where a record near the end begins. That spares the walk through the last file when the log is
+// complete; no truncation relies on it.
+func (l *Log) CompleteEnd(known int64) (int64, error) {
 	end := l.End()
 	f := l.queue.Find(end - 1)
 	if f == nil {

@@ -107,11 +107,11 @@ func TestFileEnds(t *testing.T) {
 				want := l.End()
 				flushNow(t, l)
 				for _, from := range []int64{want, want - 1, l.End() + 1} {
-					if complete, err := l.CompleteEndFrom(from); err != nil || complete != want {
+					if complete, err := l.CompleteEnd(from); err != nil || complete != want {
 						t.Fatalf("from %d: complete to %d, want %d: %v", from, complete, want, err)
 					}
 				}
-				if complete, err := l.CompleteEnd(); err != nil || complete != want {
+				if complete, err := l.CompleteEnd(0); err != nil || complete != want {
 					t.Errorf("complete end %d, want %d, %v", complete, want, err)
 				}
 				closeLog(t, l, false)
@@ -434,7 +434,7 @@ func TestLostTail(t *testing.T) {
 	record.Stamp(half, 1, 500, 2)
 	_, err := l.AppendRaw(0, [][]byte{rec, half[:300]})
 	testkit.Must(t, err)
-	if complete, err := l.CompleteEnd(); complete != 500 || err != nil {
+	if complete, err := l.CompleteEnd(0); complete != 500 || err != nil {
 		t.Errorf("complete end %d, %v", complete, err)
 	}
 	closeLog(t, l, true)

@@ -190,7 +190,7 @@ func (s *stage) keepPuller(group string) {
 	var relay sync.WaitGroup
 	s.t.Cleanup(relay.Wait)
 	relay.Go(func() {
-		_ = s.cos[0].RelayPullers(ctx, func(stream coordinator.PullerStream, _ int64) (err error) {
+		_ = s.cos[0].ServePullers(ctx, func(stream coordinator.PullerStream, _ *coordinator.Serving) (err error) {
 			for err = stream.Send(report); err == nil && backoff.Sleep(ctx, time.Second); {
 				err = stream.Send(report)
 			}

@@ -1,10 +1,8 @@
 package mastership
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
@@ -65,10 +63,6 @@ func (m *Manager) downstreamIDs() []int64 {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
-}
-
-func (m *Manager) sortedFollowers() []*follower {
-	return slices.SortedFunc(maps.Values(m.followers), func(a, b *follower) int { return cmp.Compare(a.id, b.id) })
 }
 
 // OnFollow answers a slave and keeps its control stream until the link ends. send is called from this goroutine only.
