@@ -1,56 +1,23 @@
 package memfs
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
-	"unsafe"
 )
 
-const (
-	pageSize  = 4096
-	pageWords = pageSize / 8
-)
+const pageSize = 4096
 
 type page [pageSize]byte
 
-func (p *page) words() *[pageWords]uint64 {
-	return (*[pageWords]uint64)(unsafe.Pointer(p))
-}
+var zeros page
 
 func pagesFor(size int64) int { return int((size + pageSize - 1) / pageSize) }
 
-// same compares two pages, nil being zeros. It reads as the kernel does: a store into a mapping at the same time is no
-// race, the page is just seen before it, after it or between.
-//
-//go:norace
-func same(a, b *page) bool {
-	if a == b {
-		return true
-	}
-	if a == nil {
-		a, b = b, a
-	}
-	w := a.words()
-	if b == nil {
-		for i := range w {
-			if w[i] != 0 {
-				return false
-			}
-		}
-		return true
-	}
-	v := b.words()
-	for i := range w {
-		if w[i] != v[i] {
-			return false
-		}
-	}
-	return true
-}
+// same compares two pages, nil being zeros.
+func same(a, b *page) bool { return a == b || *cmp.Or(a, &zeros) == *cmp.Or(b, &zeros) }
 
-// snapshot copies a page as same reads it.
-//
-//go:norace
+// snapshot copies a page, nil being zeros.
 func snapshot(src *page) *page {
 	dst := new(page)
 	if src == nil {

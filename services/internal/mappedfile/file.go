@@ -183,8 +183,8 @@ func (f *File) outside(pos, n int64) error {
 	return fmt.Errorf("write %s: bytes [%d, %d) are outside of the file of %d", Name(f.start), pos, pos+n, f.size)
 }
 
-// Reserve allocates all blocks of the file, once; vfs.ErrNoSpace when they do not fit. Where the file is InPlace no write
-// into it needs another one.
+// Reserve allocates all blocks of the file, once; vfs.ErrNoSpace when they do not fit. Where the file is InPlace no
+// write into it needs another one.
 func (f *File) Reserve() error {
 	if f.reserved.Load() {
 		return nil

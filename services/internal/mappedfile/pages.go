@@ -7,7 +7,7 @@ const (
 	writeAhead = 4 << 20
 )
 
-// Pages makes the pages in front of one writer of one file ready. The zero value is for a file that nothing was written to yet.
+// Pages makes the pages in front of one writer of one file ready. The zero value is for a file without writes.
 type Pages struct {
 	seen  int64 // end in the file of the current stretch
 	reads int64 // File.reads at the last look

@@ -198,7 +198,7 @@ func hangInTheLog(t *testing.T, disk *memfs.FS) *testkit.Hang {
 
 func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 	withEachAppender(t, func(t *testing.T, start func(...*node) *appenderRig) {
-		n := alone(t, func(c *Config) { c.FlushDiskType = syncFlush }) // appends are writes then, not stores to a map
+		n := alone(t, func(c *Config) { c.FlushDiskType = syncFlush })
 		disk := n.inMemory()
 		r := start(n)
 		r.mustAppend(putOf("before"))

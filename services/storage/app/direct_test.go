@@ -19,7 +19,7 @@ func TestPutOnAHungDisk(t *testing.T) {
 	for name, direct := range map[string]bool{"direct": true, "network": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := alone(t, func(c *Config) { c.FlushDiskType = syncFlush }) // appends are writes then, not stores to a map
+			n := alone(t, func(c *Config) { c.FlushDiskType = syncFlush })
 			disk := n.inMemory()
 			n.inBroker = direct
 			n.start().awaitWritable()
