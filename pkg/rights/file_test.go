@@ -26,9 +26,11 @@ func TestTheExampleOfTheFormat(t *testing.T) {
 	if written, shown := d.EncodeFile(), bytes.Join(bytes.Fields(file), nil); string(written) != string(shown)+"\n" {
 		t.Errorf("it is written as %s", written)
 	}
+	if quota := d.Accounts[0].Quota; quota.SendMessages != 5000 {
+		t.Errorf("the quota is %+v", quota)
+	}
 	for _, secret := range []string{"new-secret", "old-secret"} {
-		id, err := Compile(d, must(ParseKeys(key))).ByToken(Token("shop", secret))
-		if err != nil || id.Quota().SendMessages != 5000 {
+		if _, err := Compile(d, must(ParseKeys(key))).ByToken(Token("shop", secret)); err != nil {
 			t.Errorf("%s: %v", secret, err)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 type Identity struct {
 	name     string
 	super    bool
-	quota    Quota
 	secrets  [][]byte
 	tokens   []string
 	policies [2]policy // Custom, Default
@@ -33,7 +32,7 @@ var (
 
 // IdentityOf compiles the rules of a valid account, also of a disabled one. The result has no secrets.
 func IdentityOf(a *Account) *Identity {
-	id := &Identity{name: a.Name, super: a.Super, quota: a.Quota}
+	id := &Identity{name: a.Name, super: a.Super}
 	for i := range a.Rules {
 		rule, p := &a.Rules[i], &id.policies[0]
 		if rule.Default {
@@ -62,9 +61,6 @@ func (id *Identity) IsSuper() bool { return id.super }
 
 // IsNode reports whether the caller is a process of the cluster.
 func (id *Identity) IsNode() bool { return id == Node }
-
-// Quota returns the account's limits.
-func (id *Identity) Quota() Quota { return id.quota }
 
 // Secrets returns what the account may sign with: the present secret, and the old one during a rotation. The caller
 // must not change or log them.

@@ -34,12 +34,12 @@ func (p *started) answers(ctx context.Context) *answers {
 	a := &answers{
 		topics: map[string]*configclient.Topic{}, groups: map[string]*configclient.Group{}, queues: map[queueOf]int64{}, delays: map[int32]int64{},
 	}
-	must.Do(p.config.Topics().List(ctx, "", func(t *configclient.Topic) error {
+	must.Do(p.config.Topics().List(ctx, "", "", func(t *configclient.Topic) error {
 		t.Etag = 0
 		a.topics[t.GetName()] = t
 		return nil
 	}))
-	must.Do(p.config.Groups().List(ctx, "", func(g *configclient.Group) error {
+	must.Do(p.config.Groups().List(ctx, "", "", func(g *configclient.Group) error {
 		g.Etag = 0
 		a.groups[g.GetName()] = g
 		return nil

@@ -25,14 +25,14 @@ type tableCopy struct {
 
 func readTables(ctx context.Context, c *config.Client) (tableCopy, error) {
 	t := tableCopy{map[string]*config.Topic{}, map[string]*config.Group{}}
-	err := c.Topics().List(ctx, "", func(e *config.Topic) error {
+	err := c.Topics().List(ctx, "", "", func(e *config.Topic) error {
 		t.topics[e.GetName()] = e
 		return nil
 	})
 	if err != nil {
 		return t, err
 	}
-	return t, c.Groups().List(ctx, "", func(e *config.Group) error {
+	return t, c.Groups().List(ctx, "", "", func(e *config.Group) error {
 		t.groups[e.GetName()] = e
 		return nil
 	})

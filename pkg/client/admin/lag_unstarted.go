@@ -147,7 +147,7 @@ func (s *lagScan) retryTopics(ctx context.Context, tables *config.Client, last t
 
 // listTopicsUpTo calls f with the topics that have a prefix, after one name and up to another unless that is empty.
 func listTopicsUpTo(ctx context.Context, c *config.Client, prefix, after, last string, f func(*config.Topic)) error {
-	err := c.Topics().ListAfter(ctx, prefix, after, func(t *config.Topic) error {
+	err := c.Topics().List(ctx, prefix, after, func(t *config.Topic) error {
 		if last != "" && t.GetName() > last {
 			return errEnoughRows
 		}

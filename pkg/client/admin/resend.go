@@ -7,12 +7,8 @@ import (
 	"sync"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
-
-// ErrNoRetryTopic is the failure of a broker group in which the consumer group would not get a resent message.
-var ErrNoRetryTopic = coordinator.ErrNoRetryTopic
 
 const (
 	resendBatch = 64

@@ -20,7 +20,7 @@ var errTablePageFull = errors.New("the page is full")
 // listVisible calls f with the entries of a broker group that the caller may see.
 func (t Table[E]) listVisible(ctx context.Context, c *config.Client, prefix, after string, f func(E) error) error {
 	t.c.caller.Checks()
-	return t.of(c).ListAfter(ctx, prefix, after, func(e E) error {
+	return t.of(c).List(ctx, prefix, after, func(e E) error {
 		if !t.c.caller.May(authz.See, t.resource(e.GetName())) {
 			return nil
 		}

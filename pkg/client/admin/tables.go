@@ -34,7 +34,7 @@ type Entry interface {
 
 // entries is a table of one broker group.
 type entries[E Entry] interface {
-	ListAfter(ctx context.Context, prefix, after string, f func(E) error) error
+	List(ctx context.Context, prefix, after string, f func(E) error) error
 	Get(ctx context.Context, name string) (E, error)
 	Create(ctx context.Context, e E, ifVersion *config.Version) (E, error)
 	Update(ctx context.Context, e E, fields []string, allowMissing bool, c config.Condition) (E, error)

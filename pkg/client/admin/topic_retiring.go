@@ -54,7 +54,7 @@ func (c *Cluster) spareRetiring(ctx context.Context, steps []*step[*config.Topic
 // config sync itself withholds the write permission.
 func (b *Broker) isRetiring(ctx context.Context) (marked bool) {
 	if tables, err := b.Config(); err == nil {
-		_ = tables.Topics().List(ctx, RetiringTopic, func(t *config.Topic) error {
+		_ = tables.Topics().List(ctx, RetiringTopic, "", func(t *config.Topic) error {
 			marked = marked || t.GetName() == RetiringTopic
 			return nil
 		})

@@ -45,7 +45,7 @@ func TestTopics(t *testing.T) {
 		t.Errorf("twice: %v", err)
 	}
 	var names []string
-	err := topics.List(ctx, "a", func(e *config.Topic) error {
+	err := topics.List(ctx, "a", "", func(e *config.Topic) error {
 		names = append(names, e.GetName())
 		return nil
 	})
@@ -53,7 +53,7 @@ func TestTopics(t *testing.T) {
 		t.Errorf("%v, %v", names, err)
 	}
 	enough := errors.New("enough")
-	if err := topics.List(ctx, "", func(*config.Topic) error { return enough }); !errors.Is(err, enough) {
+	if err := topics.List(ctx, "", "", func(*config.Topic) error { return enough }); !errors.Is(err, enough) {
 		t.Errorf("got %v", err)
 	}
 	old, err := topics.Get(ctx, "b")
@@ -94,7 +94,7 @@ func TestGroups(t *testing.T) {
 		t.Error(err)
 	}
 	var names []string
-	err := groups.List(ctx, "", func(e *config.Group) error {
+	err := groups.List(ctx, "", "", func(e *config.Group) error {
 		names = append(names, e.GetName())
 		return nil
 	})
@@ -142,7 +142,8 @@ func TestOffsets(t *testing.T) {
 		lags = append(lags, l.GetLag())
 		return nil
 	}
-	if err := offsets.Lag(ctx, "g", "t", each); err != nil || !slices.Equal(lags, []int64{70, 0}) {
+	committed := &config.LagRequest{Group: "g", TopicPrefix: "t"}
+	if err := offsets.ListLag(ctx, committed, each); err != nil || !slices.Equal(lags, []int64{70, 0}) {
 		t.Errorf("%v, %v", lags, err)
 	}
 	lags = nil

@@ -64,13 +64,8 @@ func (g *Groups) Get(ctx context.Context, name string) (*Group, error) {
 	return resp.GetGroup(), err
 }
 
-// List calls f with each group whose name begins with prefix; as Topics.List.
-func (g *Groups) List(ctx context.Context, prefix string, f func(*Group) error) error {
-	return g.ListAfter(ctx, prefix, "", f)
-}
-
-// ListAfter is List for the names that sort after a given name.
-func (g *Groups) ListAfter(ctx context.Context, prefix, after string, f func(*Group) error) error {
+// List calls f with each group whose name begins with prefix and sorts after a given name; as Topics.List.
+func (g *Groups) List(ctx context.Context, prefix, after string, f func(*Group) error) error {
 	return pages(func(token string) ([]*Group, string, error) {
 		resp, err := g.read.ListSubscriptionGroups(ctx,
 			&configsyncv1.ListSubscriptionGroupsRequest{Prefix: prefix, StartAfter: after, PageToken: token})

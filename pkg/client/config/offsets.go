@@ -95,13 +95,9 @@ func (o *Offsets) Remove(ctx context.Context, group string) error {
 	return err
 }
 
-// Lag calls f with where a group, or all for "", stands in each queue of the topics that begin with a prefix.
-func (o *Offsets) Lag(ctx context.Context, group, topicPrefix string, f func(*Lag) error) error {
-	return o.ListLag(ctx, &LagRequest{Group: group, TopicPrefix: topicPrefix}, f)
-}
-
-// LagOfAllQueues is Lag, and has all queues of a topic in which a group has committed: the offset is -1 where it has none, and all that
-// the queue holds is left.
+// LagOfAllQueues calls f with where a group, or all for "", stands in the topics that begin with a prefix. It has all
+// queues of a topic in which a group has committed: the offset is -1 where it has none, and all that the queue holds
+// is left.
 func (o *Offsets) LagOfAllQueues(ctx context.Context, group, topicPrefix string, f func(*Lag) error) error {
 	return o.ListLag(ctx, &LagRequest{Group: group, TopicPrefix: topicPrefix, IncludeUncommitted: true}, f)
 }
@@ -113,8 +109,8 @@ const (
 	largestLag = 512
 )
 
-// ListLag is Lag with all choices of the call. It sets the request's page fields. A PageSize in the request limits the
-// first page, and each further page is twice as large.
+// ListLag calls f with where groups stand in each queue. It sets the request's page fields. A PageSize in the request
+// limits the first page, and each further page is twice as large.
 func (o *Offsets) ListLag(ctx context.Context, req *LagRequest, f func(*Lag) error) error {
 	size := lagPage
 	if req.GetPageSize() > 0 {

@@ -95,14 +95,9 @@ func (t *Topics) Lookup(ctx context.Context, name string) (Found, error) {
 	}, err
 }
 
-// List calls f with each topic whose name begins with prefix, by name, until f returns an error. It reads page by page: what changes
-// meanwhile may be seen or not.
-func (t *Topics) List(ctx context.Context, prefix string, f func(*Topic) error) error {
-	return t.ListAfter(ctx, prefix, "", f)
-}
-
-// ListAfter is List for the names that sort after a given name.
-func (t *Topics) ListAfter(ctx context.Context, prefix, after string, f func(*Topic) error) error {
+// List calls f with each topic whose name begins with prefix and sorts after a given name, by name, until f returns an
+// error. It reads page by page: what changes meanwhile may be seen or not.
+func (t *Topics) List(ctx context.Context, prefix, after string, f func(*Topic) error) error {
 	return pages(func(token string) ([]*Topic, string, error) {
 		resp, err := t.read.ListTopics(ctx,
 			&configsyncv1.ListTopicsRequest{Prefix: prefix, StartAfter: after, PageToken: token})

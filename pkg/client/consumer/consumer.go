@@ -80,17 +80,6 @@ func (c *Consumer) Run(ctx context.Context) error {
 	return nodes.Join(err, c.commit(last))
 }
 
-// Positions returns the next offset of each queue: what is before it was handled.
-func (c *Consumer) Positions() map[int32]int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := map[int32]int64{}
-	for id, q := range c.queues {
-		all[id] = q.next
-	}
-	return all
-}
-
 // discoverLoop starts each queue once. The error is one that trying again does not mend.
 func (c *Consumer) discoverLoop(ctx context.Context, start func(*queue)) error {
 	first := true

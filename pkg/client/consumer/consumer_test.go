@@ -175,7 +175,7 @@ func TestGoesOnWhereItsGroupWas(t *testing.T) {
 	r := newRig(t, 1)
 	r.put(0, 50)
 	r.put(1, 30)
-	stop, c := r.start(consumer.Options{})
+	stop, _ := r.start(consumer.Options{})
 	r.awaitCount(0, 50)
 	r.put(7, 10)
 	r.awaitCount(7, 10)
@@ -184,8 +184,8 @@ func TestGoesOnWhereItsGroupWas(t *testing.T) {
 		t.Error(err)
 	}
 	r.wantSeen(map[int32][]int64{0: upTo(0, 50), 1: upTo(0, 30), 7: upTo(0, 10)})
-	if r.committed(0) != 50 || r.committed(1) != 30 || r.committed(7) != 10 || !maps.Equal(c.Positions(), map[int32]int64{0: 50, 1: 30, 7: 10}) {
-		t.Errorf("committed %d, %d, %d; at %v", r.committed(0), r.committed(1), r.committed(7), c.Positions())
+	if r.committed(0) != 50 || r.committed(1) != 30 || r.committed(7) != 10 {
+		t.Errorf("committed %d, %d, %d", r.committed(0), r.committed(1), r.committed(7))
 	}
 	r.put(0, 5)
 	stop, _ = r.start(consumer.Options{From: consumer.Last}) // says nothing where there is an offset
@@ -356,7 +356,7 @@ func TestConsumerFollowsAReset(t *testing.T) {
 	moves := make(chan move, 4)
 	busy := make(chan struct{})
 	var block atomic.Bool
-	stop, c := r.start(consumer.Options{
+	stop, _ := r.start(consumer.Options{
 		Each: func(ctx context.Context, m *consumer.Message) error {
 			if m.GetQueueOffset() == 5 && block.Swap(false) {
 				close(busy)
@@ -385,8 +385,8 @@ func TestConsumerFollowsAReset(t *testing.T) {
 		t.Error(err)
 	}
 	r.wantSeen(map[int32][]int64{0: append(append(upTo(0, 6), 3, 4), upTo(2, 6)...)})
-	if c.Positions()[0] != 6 {
-		t.Errorf("at %v", c.Positions())
+	if r.committed(0) != 6 {
+		t.Errorf("at %d", r.committed(0))
 	}
 }
 

@@ -275,7 +275,7 @@ func TestASlaveWithoutTablesDeniesNoTopic(t *testing.T) {
 	r.must(faults.Resume(slave.Processes()...))
 	tables := r.tablesAt(1)
 	r.must(r.broker.Await(r.ctx(), "the empty slave", func() bool {
-		return tables.Topics().List(r.t.Context(), "", func(*config.Topic) error { return nil }) == nil
+		return tables.Topics().List(r.t.Context(), "", "", func(*config.Topic) error { return nil }) == nil
 	}))
 	if _, err := tables.Topics().Get(r.ctx(), r.name.GetName()); errdefs.ClassOf(err) != errdefs.Unavailable {
 		t.Errorf("the topic at the slave: %v", err)

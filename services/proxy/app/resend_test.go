@@ -10,6 +10,7 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 )
 
 // operator is the rig's broker group as tandemctl sees it.
@@ -113,7 +114,7 @@ func TestAClassicPullConsumerWithAWrongTag(t *testing.T) {
 	o.finds(admin.FindingNoMatch, `"shipped" (1)`)
 	c.call(0, 36, fields{"offset": offsetOf(sent), "delayLevel": "-1"}, "")
 	o.finds(admin.FindingDeadLetters, "1 dead letter")
-	if done, err := o.resend(); !errors.Is(err, admin.ErrNoRetryTopic) || done.Sent != 0 {
+	if done, err := o.resend(); !errors.Is(err, coordinator.ErrNoRetryTopic) || done.Sent != 0 {
 		t.Errorf("%+v, %v", done, err)
 	}
 }

@@ -259,12 +259,6 @@ func (n *Node) Status(context.Context, *configsyncv1.StatusRequest) (*configsync
 	return st, nil
 }
 
-// Sync implements ConfigAdminService.
-func (n *Node) Sync(ctx context.Context, _ *configsyncv1.SyncRequest) (*configsyncv1.SyncResponse, error) {
-	st, err := n.Status(ctx, nil)
-	return &configsyncv1.SyncResponse{Kinds: st.GetKinds()}, err
-}
-
 // Export implements ConfigAdminService: topics alone have content, one JSON object each.
 func (n *Node) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStreamingServer[configsyncv1.ExportResponse]) error {
 	names := map[configsyncv1.Kind]string{1: "topics.json", 2: "consumerOffset.json", 3: "delayOffset.json", 4: "subscriptionGroup.json"}

@@ -73,7 +73,7 @@ func (m *LiteMember) heldElsewhere(ctx context.Context, t route.Topic, b *route.
 		question := m.emptyRepetition()
 		question.ListHeld = true
 		result, _ := s.Coordinator.SyncLite(ctx, question) // Without a result, the next broker group is asked.
-		if m.answered(s.Broker, question, result, false); result.GetToken() != 0 && result.Safe != nil {
+		if m.answered(s.Broker, question, result, false); result.GetToken() != 0 {
 			held := m.emptyRepetition()
 			held.Add, held.Ages = result.GetHeld(), result.GetAges()
 			return held

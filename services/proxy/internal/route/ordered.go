@@ -224,7 +224,7 @@ func (b *Broker) addMissingTopics(ctx context.Context, table topicTable, names m
 	const mostLookups = 8 // Beyond that, one list is quicker than a round trip for each name.
 	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(names)), func(name string) bool { return table[name] != nil })
 	if len(missing) > mostLookups {
-		return b.configSync.Topics().List(ctx, "", table.add)
+		return b.configSync.Topics().List(ctx, "", "", table.add)
 	}
 	for _, name := range missing {
 		found, err := b.configSync.Topics().Lookup(ctx, name)

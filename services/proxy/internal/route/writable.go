@@ -55,7 +55,7 @@ func (c *Cluster) isBrokerRetiring(ctx context.Context, b *Broker, f requiredFre
 
 // CountWritableTopics counts the applications' writable topics, whose routes wipeWritePerm changes.
 func (b *Broker) CountWritableTopics(ctx context.Context) (n int, err error) {
-	err = b.configSync.Topics().List(ctx, "", func(e *config.Topic) error {
+	err = b.configSync.Topics().List(ctx, "", "", func(e *config.Topic) error {
 		if e.GetPerm()&permWrite != 0 && !isRetryOrDLQ(e.GetName()) && !rocketmq.IsInternalTopic(e.GetName()) {
 			n++
 		}

@@ -168,7 +168,6 @@ func (u *upstream) header(h wire.Header) error {
 	u.paused = h.Size == 0
 	if u.paused {
 		u.s.count.Heartbeats.Add(1)
-		u.s.lastHeartbeat.Store(u.in.Last().UnixNano())
 		return nil
 	}
 	u.s.count.Frames.Add(1)

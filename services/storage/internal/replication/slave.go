@@ -87,15 +87,14 @@ type StreamArgs struct {
 
 // LinkStatus is the link as the slave sees it.
 type LinkStatus struct {
-	Address       string
-	Connected     bool
-	ConnectedAt   time.Time
-	LastReceive   time.Time // last bytes
-	LastHeartbeat time.Time // last heartbeat: then the slave had all that the upstream had
-	Connects      int64     // links that came about
-	Err           error     // why the last link ended, nil while one is there
-	Reason        string    // of Err
-	Remedy        string
+	Address     string
+	Connected   bool
+	ConnectedAt time.Time
+	LastReceive time.Time // last bytes
+	Connects    int64     // links that came about
+	Err         error     // why the last link ended, nil while one is there
+	Reason      string    // of Err
+	Remedy      string
 }
 
 // Slave receives the log: RocketMQ's HAClient without its loop of reconnects.
@@ -105,9 +104,8 @@ type Slave struct {
 	log   *slog.Logger
 	count link.Counters
 
-	connects      atomic.Int64
-	lastReceive   atomic.Int64 // ns since 1970, 0: never
-	lastHeartbeat atomic.Int64
+	connects    atomic.Int64
+	lastReceive atomic.Int64 // ns since 1970, 0: never
 
 	mu     sync.Mutex
 	status LinkStatus
@@ -127,7 +125,7 @@ func (s *Slave) Status() LinkStatus {
 	s.mu.Lock()
 	st := s.status
 	s.mu.Unlock()
-	st.LastReceive, st.LastHeartbeat = unixNano(s.lastReceive.Load()), unixNano(s.lastHeartbeat.Load())
+	st.LastReceive = unixNano(s.lastReceive.Load())
 	st.Connects = s.connects.Load()
 	st.Reason, st.Remedy = explain(st.Err)
 	return st

@@ -138,7 +138,7 @@ func TestSlaveHousekeeping(t *testing.T) {
 		}
 		synctest.Wait()
 		last := time.Now()
-		if st := d.slave.Status(); !st.Connected || !st.LastHeartbeat.Equal(last) {
+		if st := d.slave.Status(); !st.Connected || !st.LastReceive.Equal(last) {
 			t.Errorf("status %+v", st)
 		}
 		if err := <-d.done; !errors.Is(err, link.ErrSilent) || time.Since(last) != 20*time.Second {

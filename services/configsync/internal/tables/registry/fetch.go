@@ -12,10 +12,8 @@ import (
 type FetchResult struct {
 	Unchanged bool
 	Full      bool
-	// SameVersionOtherHash says that the caller has this version with another content, such as offsets that are ahead.
-	SameVersionOtherHash bool
-	Version              entry.Version // the version to which the chunks lead
-	TableHash            uint64
+	Version   entry.Version // the version to which the chunks lead
+	TableHash uint64
 	// Chunks are for chunk.DeltaAssembler. They are made when they are asked for, and shared by all who ask: the caller
 	// must not change them.
 	Chunks iter.Seq[[]byte]
@@ -42,7 +40,7 @@ func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (Fetch
 		reply.Chunks = chunk.Split(d)
 		return reply, nil
 	}
-	reply.Full, reply.SameVersionOtherHash = true, have == t.Version()
+	reply.Full = true
 	reply.Chunks = s.fullTableChunks.Chunks(t)
 	return reply, nil
 }

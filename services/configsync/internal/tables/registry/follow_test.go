@@ -268,7 +268,7 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	pullAll(t, slave, master)
 	own := slave.Snapshot(entry.ConsumerOffsets)
 	reply, err := master.Fetch(entry.ConsumerOffsets, own.Version(), own.ContentHash())
-	if err != nil || offsetOf(slave) != 150 || !reply.SameVersionOtherHash || reply.Unchanged {
+	if err != nil || offsetOf(slave) != 150 || !reply.Full || reply.Unchanged {
 		t.Fatalf("%+v, %v, at %d", reply, err, offsetOf(slave))
 	}
 	if reply, err := master.Fetch(entry.ConsumerOffsets, own.Version(), 0); err != nil || !reply.Unchanged {

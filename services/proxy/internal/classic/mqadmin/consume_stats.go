@@ -321,7 +321,7 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 func fetchLagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]lagsByTopic, error) {
 	byGroup, ordered := map[string]lagsByTopic{}, map[string]bool{}
 	if onlyOrdered {
-		if err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
+		if err := b.ConfigClient().Topics().List(ctx, "", "", func(t *config.Topic) error {
 			ordered[t.GetName()] = t.GetOrder()
 			return nil
 		}); err != nil {

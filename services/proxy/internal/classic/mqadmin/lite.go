@@ -78,7 +78,7 @@ func parentTopicOfGroup(ctx context.Context, b *broker, group string) (string, e
 // liteGroupsByParent returns the lite groups that the caller may see, by parent topic.
 func liteGroupsByParent(ctx context.Context, r *request, b *broker) (map[string][]string, error) {
 	all := map[string][]string{}
-	return all, b.ConfigClient().Groups().List(ctx, "", func(g *config.Group) error {
+	return all, b.ConfigClient().Groups().List(ctx, "", "", func(g *config.Group) error {
 		parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
 		if parent != "" && maySee(r, rights.Group(g.GetName())) && maySee(r, rights.Topic(parent)) {
 			all[parent] = append(all[parent], g.GetName())
@@ -109,7 +109,7 @@ func (h *Handlers) brokerLiteInfo(ctx context.Context, r *request) (answer, erro
 		return answer{}, r.Err
 	}
 	expiries := map[string]int64{}
-	err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
+	err := b.ConfigClient().Topics().List(ctx, "", "", func(t *config.Topic) error {
 		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite && maySee(r, rights.Topic(t.GetName())) {
 			expiries[t.GetName()] = liteExpiryMinutes(t)
 		}

@@ -143,7 +143,7 @@ func (h *Handlers) listOrderConfigs(ctx context.Context, r *request) (answer, er
 		return answer{Code: wire.QueryNotFound, Remark: "the proxy keeps no entries of this namespace"}, nil
 	}
 	for _, b := range h.env.Brokers.Reachable() {
-		err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
+		err := b.ConfigClient().Topics().List(ctx, "", "", func(t *config.Topic) error {
 			if config.Ordered(t) && maySee(r, rights.Topic(t.GetName())) {
 				items[t.GetName()] = append(items[t.GetName()], b.Name+":"+itoa(t.GetWriteQueues()))
 			}

@@ -38,7 +38,7 @@ func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) 
 // topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
 func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
 	lists, errs := route.AskAll(h.env.Brokers.Reachable(), func(b *broker) (names []string, _ error) {
-		err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
+		err := b.ConfigClient().Topics().List(ctx, "", "", func(t *config.Topic) error {
 			if maySee(r, rights.Topic(t.GetName())) {
 				names = append(names, t.GetName())
 			}
@@ -216,7 +216,8 @@ func (h *Handlers) groupsOfTopic(ctx context.Context, r *request) (answer, error
 		return answer{}, r.Err
 	}
 	for _, b := range h.env.Brokers.Reachable() { // tools ask only one address
-		err := b.ConfigClient().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
+		ofTopic := &config.LagRequest{TopicPrefix: topic}
+		err := b.ConfigClient().Offsets().ListLag(ctx, ofTopic, func(lag *config.Lag) error {
 			if lag.GetTopic() == topic && maySee(r, rights.Group(lag.GetGroup())) {
 				names = append(names, lag.GetGroup())
 			}
