@@ -46,6 +46,19 @@ func WriteFile(fsys vfs.FS, name string, data []byte) error {
 	return syncDirOf(fsys, name)
 }
 
+// WriteAt writes data into an existing file at an offset, and syncs the file. A crash may leave a part of the data.
+func WriteAt(fsys vfs.FS, name string, data []byte, offset int64) (err error) {
+	f, err := fsys.OpenFile(name, os.O_RDWR|vfs.Brief, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if _, err := f.WriteAt(data, offset); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
 // WriteChecked replaces name with a checksummed data and keeps the content before as name+".bak", if it was valid.
 func WriteChecked(fsys vfs.FS, name string, data []byte) error {
 	old, err := ReadFile(fsys, name)

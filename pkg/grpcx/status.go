@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -312,4 +313,12 @@ func connectionRemedy(s string, t TLS) string {
 		}
 	}
 	return ""
+}
+
+// Timestamp converts a time for a message. It returns nil for the zero time, so that the field stays unset.
+func Timestamp(t time.Time) *timestamppb.Timestamp {
+	if t.IsZero() {
+		return nil
+	}
+	return timestamppb.New(t)
 }

@@ -141,7 +141,7 @@ func (a *Account) CheckDenial(rule Rule) error {
 	}
 	if a.Super {
 		return ErrNoEffect.WithMsg("%s is Super, and no rule holds for it", a.Name).
-			WithRemedy("first run: tandemctl account update %s --super=false", shellWord(a.Name))
+			WithRemedy("first run: tandemctl account update %s --super=false", errdefs.ShellWord(a.Name))
 	}
 	id, from := IdentityOf(a), netip.Addr{}
 	if len(rule.Sources) > 0 {
@@ -159,7 +159,8 @@ func (a *Account) CheckDenial(rule Rule) error {
 
 // revokeCommand returns the command that removes a rule of an account.
 func revokeCommand(account string, rule Rule) string {
-	command := "tandemctl rights revoke " + shellWord(account) + " --resource " + shellWord(rule.Resource.String())
+	command := "tandemctl rights revoke " + errdefs.ShellWord(account) +
+		" --resource " + errdefs.ShellWord(rule.Resource.String())
 	if rule.Default {
 		command += " --default"
 	}

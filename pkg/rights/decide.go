@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -153,8 +154,8 @@ func (d Decision) Err(account string) error {
 		on.Name = "*"
 	}
 	err := ErrDenied.With("account", account).With("action", d.Action).With("resource", on)
-	grant := "tandemctl rights grant " + shellWord(account) + " --action " + d.Action.String() + " --resource " +
-		shellWord(on.String())
+	grant := "tandemctl rights grant " + errdefs.ShellWord(account) + " --action " + d.Action.String() + " --resource " +
+		errdefs.ShellWord(on.String())
 	switch {
 	case !exact && d.Resource != Cluster(""):
 		return err.WithRemedy("the call names no single valid resource; correct the name in the application")

@@ -1,7 +1,6 @@
 package rights
 
 import (
-	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -51,14 +50,3 @@ var (
 	ErrDamaged = errdefs.New(errdefs.DataLoss, "RIGHTS_DAMAGED", "the rights document cannot be read").
 			WithRemedy("take a copy from another node, or from tandemctl rights export")
 )
-
-// shellWord quotes a word of a suggested command. Callers choose these names, and an admin may paste the command.
-func shellWord(word string) string {
-	unsafe := func(c rune) bool {
-		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && !strings.ContainsRune("-_.:@%+=", c)
-	}
-	if word != "" && !strings.ContainsFunc(word, unsafe) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}

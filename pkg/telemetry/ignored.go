@@ -216,7 +216,7 @@ func (c *Config) objectionToEndpoint(name, signal string) string {
 		return "this variable takes no path of a signal; set " + variable("OTEL_EXPORTER_OTLP_*_ENDPOINT", signal) +
 			" instead, and OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
 	default:
-		byDefault := c.Protocol == "" && text(protocolVariable(signal)) == "" && !c.overHTTP(signal)
+		byDefault := c.Protocol == "" && text(otlpVariable(protocolVariable, signal)) == "" && !c.overHTTP(signal)
 		return when(byDefault && (u.Port() == httpPort || len(u.Path) > 1),
 			"the default protocol is grpc; for HTTP, set OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf")
 	}

@@ -25,24 +25,18 @@ const (
 	protocolJSON     = "http/json" // OpenTelemetry's exporter of metrics lacks it, and sends protobuf instead.
 )
 
+const protocolVariable = "OTEL_EXPORTER_OTLP_*_PROTOCOL"
+
 // The standard ports of a collector.
 const grpcPort, httpPort = "4317", "4318"
 
 // noTXT spares the lookup of a TXT record, for which a container's resolver may take longer than an export may.
 var noTXT = grpc.WithDisableServiceConfig()
 
-// protocolVariable returns the name of the variable that chooses the protocol of a signal.
-func protocolVariable(signal string) string {
-	if name := variable("OTEL_EXPORTER_OTLP_*_PROTOCOL", signal); word(name) != "" {
-		return name
-	}
-	return "OTEL_EXPORTER_OTLP_PROTOCOL"
-}
-
 // protocolOf returns the protocol of a signal, and why the variable is ignored if it is. The variable is often set for
 // all programs of a namespace, so it does not apply to an address that was chosen for gRPC.
 func (c *Config) protocolOf(signal string) (protocol, ignored string) {
-	asked := word(protocolVariable(signal))
+	asked := word(otlpVariable(protocolVariable, signal))
 	port, signalPath := "", false // Only HTTP has the path of a signal.
 	if u := collectorURL(c.namedCollector(signal)); u != nil {
 		port, signalPath = u.Port(), withoutSignal(u.Path) != u.Path && (c.Endpoint != "" || hasOwnEndpoint(signal))

@@ -67,12 +67,7 @@ func (all leftOvers) of(group string) *leftOver {
 	return all[group]
 }
 
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
+func later(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // ConsumerNotices finds the consumer groups whose lag has grown in the last ten minutes while they have no members,
 // and those with dead letters of the last hour that were not resent. Those that were used last come first. It reads

@@ -278,13 +278,8 @@ func namesIn[E any](copies []In[tableCopy], table func(tableCopy) map[string]*E,
 }
 
 // lacking returns the names that a table does not have.
-func lacking[E any](table map[string]*E, names []string) (missing []string) {
-	for _, name := range names {
-		if table[name] == nil {
-			missing = append(missing, name)
-		}
-	}
-	return missing
+func lacking[E any](table map[string]*E, names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return table[name] != nil })
 }
 
 // firstNames writes the first of a list of names, and how many follow.

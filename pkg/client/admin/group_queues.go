@@ -197,16 +197,11 @@ func shownID(id string) string {
 }
 
 func shellQuoted(s string) string {
-	out := []rune{'\''}
-	for _, c := range s {
-		switch {
-		case c == '\'':
-			out = append(out, []rune(`'\''`)...)
-		case strconv.IsPrint(c):
-			out = append(out, c)
-		default:
-			out = append(out, '?')
+	printable := strings.Map(func(c rune) rune {
+		if !strconv.IsPrint(c) {
+			return '?'
 		}
-	}
-	return string(out) + "'"
+		return c
+	}, s)
+	return "'" + strings.ReplaceAll(printable, "'", `'\''`) + "'"
 }

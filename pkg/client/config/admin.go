@@ -7,6 +7,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/watchdog"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // Types of the admin's calls.
@@ -92,7 +93,7 @@ func (a *Admin) export(ctx context.Context, req *configsyncv1.ExportRequest) ([]
 // Import gives the node tables as RocketMQ's files hold them. With replace its own become theirs; else they are merged. With dryRun it
 // only says what it would do. An error after the request has left may mean that some tables were taken: an import can be repeated.
 func (a *Admin) Import(ctx context.Context, files []*File, replace, dryRun bool) ([]*ImportResult, error) {
-	ctx, timer := watchdog.New(ctx, a.c.o.Timeout, ErrStalled)
+	ctx, timer := grpcx.NewWatchdog(ctx, a.c.o.Timeout, ErrStalled)
 	defer timer.End()
 	mode := configsyncv1.ImportMode_IMPORT_MODE_MERGE
 	if replace {

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -129,21 +130,14 @@ func (o *Options) check() error {
 }
 
 func (o *Options) fill() {
-	o.MaxBatch = orDefault(o.MaxBatch, defaultBatch)
-	o.Prefetch = orDefault(o.Prefetch, defaultPrefetch)
-	o.PrefetchBytes = orDefault(o.PrefetchBytes, defaultPrefetchBytes)
-	o.CommitInterval = orDefault(o.CommitInterval, mostCommitInterval)
-	o.StopTimeout = orDefault(max(o.StopTimeout, 0), defaultStopTimeout)
-	o.Discover = orDefault(max(o.Discover, 0), defaultDiscover)
+	o.MaxBatch = cmp.Or(o.MaxBatch, defaultBatch)
+	o.Prefetch = cmp.Or(o.Prefetch, defaultPrefetch)
+	o.PrefetchBytes = cmp.Or(o.PrefetchBytes, defaultPrefetchBytes)
+	o.CommitInterval = cmp.Or(o.CommitInterval, mostCommitInterval)
+	o.StopTimeout = cmp.Or(max(o.StopTimeout, 0), defaultStopTimeout)
+	o.Discover = cmp.Or(max(o.Discover, 0), defaultDiscover)
 	if each := o.Each; each != nil {
 		o.MaxBatch = 1
 		o.Batch = func(ctx context.Context, ms []*Message) error { return each(ctx, ms[0]) }
 	}
-}
-
-func orDefault[N int | time.Duration](n, otherwise N) N {
-	if n == 0 {
-		return otherwise
-	}
-	return n
 }

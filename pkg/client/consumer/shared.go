@@ -99,7 +99,7 @@ func NewShared(co Coordinator, o SharedOptions) (*Shared, error) {
 	case o.Concurrency < 0 || o.Concurrency > mostConcurrency:
 		return nil, errdefs.Invalid("concurrency", "%d is not within 0 and %d", o.Concurrency, mostConcurrency)
 	}
-	o.StopTimeout = orDefault(max(o.StopTimeout, 0), defaultStopTimeout)
+	o.StopTimeout = cmp.Or(max(o.StopTimeout, 0), defaultStopTimeout)
 	host, _ := os.Hostname() // only shown to operators
 	r := coordinator.Request{
 		Group: o.Group, Topic: o.Topic, ClientID: fmt.Sprintf("%s@%d@%.8s", host, os.Getpid(), rand.Text()),
@@ -109,7 +109,7 @@ func NewShared(co Coordinator, o SharedOptions) (*Shared, error) {
 	if o.From == Last {
 		r.Start = coordinator.StartLatest
 	}
-	return &Shared{co: co, o: o, request: r, slots: make(chan struct{}, orDefault(o.Concurrency, defaultBatch))}, nil
+	return &Shared{co: co, o: o, request: r, slots: make(chan struct{}, cmp.Or(o.Concurrency, defaultBatch))}, nil
 }
 
 // Run consumes until ctx ends or a node refuses what can never work. It returns when the handlers have returned: nil

@@ -209,14 +209,7 @@ func Begins(window []byte, at int64) bool {
 		len(window) >= posSysFlag && at > 0 && int64(binary.BigEndian.Uint64(window[posPhysicalOffset:])) == at
 }
 
-func allZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
-}
+func allZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // folderName reports whether the topic can be the name of its queues' folder and nothing more.
 func folderName(topic []byte) bool {

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // RetireBroker implements ClusterService.
@@ -92,9 +92,7 @@ func retirementOf(r *admin.Retirement) *adminv1.RetireBrokerResponse {
 	listed := len(out.GetChangedTopics()) + len(out.GetHeldTopics()) + len(out.GetWaiting()) + len(out.GetUnread()) +
 		len(out.GetArchived())
 	out.OmittedEntries = int32(len(r.Changed) + len(r.Held) + len(r.Waiting) + len(r.Unread) + len(r.Archived) - listed)
-	if !r.GraceEnd.IsZero() {
-		out.GraceEndTime = timestamppb.New(r.GraceEnd)
-	}
+	out.GraceEndTime = grpcx.Timestamp(r.GraceEnd)
 	return out
 }
 

@@ -9,6 +9,7 @@ import (
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // This file converts the description of a consumer group to its messages, and back for tandemctl's output.
@@ -49,13 +50,6 @@ func converted[From, To any](all []From, convert func(From) To) []To {
 	return out
 }
 
-func stampUnlessZero(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
-}
-
 func localTime(t *timestamppb.Timestamp) time.Time {
 	if t == nil {
 		return time.Time{}
@@ -65,8 +59,8 @@ func localTime(t *timestamppb.Timestamp) time.Time {
 
 func groupSummaryOf(d *admin.GroupDescription) *adminv1.GroupSummary {
 	return &adminv1.GroupSummary{
-		Group: d.Group, ReadTime: stampUnlessZero(d.At), MemberCount: int32(d.MemberCount), Lag: d.Lag,
-		WaitingRetries: d.WaitingRetries, OldestStoreTime: stampUnlessZero(d.Oldest), Filtered: d.Filtered,
+		Group: d.Group, ReadTime: grpcx.Timestamp(d.At), MemberCount: int32(d.MemberCount), Lag: d.Lag,
+		WaitingRetries: d.WaitingRetries, OldestStoreTime: grpcx.Timestamp(d.Oldest), Filtered: d.Filtered,
 		Removed: d.Removed, DeadLetters: d.DeadLetters, Resent: d.Resent, Lite: liteLagOf(d.Lite),
 		ArchivedDeadLetters: d.ArchivedDeadLetters,
 	}
@@ -105,7 +99,7 @@ func groupFindingFrom(f *adminv1.GroupFinding) admin.Finding {
 func groupMemberOf(m admin.GroupMember) *adminv1.GroupMember {
 	return &adminv1.GroupMember{
 		ClientId: m.ClientID, Protocol: keyWith(memberProtocols, m.Protocol), Address: m.Address,
-		LastCallTime: stampUnlessZero(m.LastCall), InFlight: int32(m.Holds), LiteTopicCount: int32(m.LiteTopics),
+		LastCallTime: grpcx.Timestamp(m.LastCall), InFlight: int32(m.Holds), LiteTopicCount: int32(m.LiteTopics),
 		Subscriptions: converted(m.Subscriptions, func(s admin.Subscription) *adminv1.GroupMember_Subscription {
 			return &adminv1.GroupMember_Subscription{Topic: s.Topic, Filter: s.Filter}
 		}),
@@ -126,7 +120,7 @@ func groupQueueOf(q admin.GroupQueue) *adminv1.GroupQueue {
 	return &adminv1.GroupQueue{
 		Broker: q.Broker, Topic: q.Topic, QueueId: q.QueueID, LiteTopic: q.LiteTopic, Subscribers: q.Subscribers,
 		Lag: q.Lag, InFlight: q.InFlight, WaitingRetries: q.WaitingRetries, Ordered: q.Ordered, Hidden: q.Hidden,
-		Oldest: unfinishedOf(q.Oldest), MostFailed: unfinishedOf(q.MostFailed), StallTime: stampUnlessZero(q.Stalled),
+		Oldest: unfinishedOf(q.Oldest), MostFailed: unfinishedOf(q.MostFailed), StallTime: grpcx.Timestamp(q.Stalled),
 	}
 }
 
@@ -144,9 +138,9 @@ func unfinishedOf(u *admin.Unfinished) *adminv1.UnfinishedMessage {
 		return nil
 	}
 	return &adminv1.UnfinishedMessage{
-		MessageId: u.ID, QueueOffset: u.QueueOffset, StoreTime: stampUnlessZero(u.Stored),
+		MessageId: u.ID, QueueOffset: u.QueueOffset, StoreTime: grpcx.Timestamp(u.Stored),
 		State: keyWith(unfinishedStates, u.State), Attempts: u.Attempts, Failures: u.Failures,
-		MaxAttempts: u.MaxAttempts, Holder: u.Holder, NextDeliveryTime: stampUnlessZero(u.Next), Renewed: u.Renewed,
+		MaxAttempts: u.MaxAttempts, Holder: u.Holder, NextDeliveryTime: grpcx.Timestamp(u.Next), Renewed: u.Renewed,
 	}
 }
 

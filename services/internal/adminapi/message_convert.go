@@ -9,6 +9,7 @@ import (
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // bodyPiece is the most of a body that one response carries.
@@ -81,7 +82,7 @@ var outcomeStates = map[admin.State]adminv1.MessageOutcome_State{
 func messageOutcomeOf(s admin.GroupState) *adminv1.MessageOutcome {
 	return &adminv1.MessageOutcome{
 		Group: s.Group, State: outcomeStates[s.State], Attempts: s.Attempts, Holder: s.Holder, Resent: s.Resent,
-		NextDeliveryTime: stampUnlessZero(s.Next), Failures: s.Failures, MaxAttempts: s.MaxAttempts, Renewed: s.Renewed,
+		NextDeliveryTime: grpcx.Timestamp(s.Next), Failures: s.Failures, MaxAttempts: s.MaxAttempts, Renewed: s.Renewed,
 	}
 }
 

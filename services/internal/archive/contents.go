@@ -81,13 +81,7 @@ func setOf(names []Name, kind Kind) map[Name]bool {
 }
 
 func (c Contents) all(kind Kind) []Name {
-	var names []Name
-	for _, n := range c.Names {
-		if n.Kind == kind {
-			names = append(names, n)
-		}
-	}
-	return names
+	return slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool { return n.Kind != kind })
 }
 
 // Points returns the points of a history, newest first. The epoch counts before the time, because a deposed master

@@ -1,5 +1,7 @@
 package mappedfile
 
+import "encoding/binary"
+
 const (
 	// stretch is how far the writer advances between two looks at the pages in front of it, bytes.
 	stretch = 256 << 10
@@ -31,4 +33,16 @@ func (p *Pages) Use(f *File, pos, n int64) {
 		f.cache.Request(from, to-from)
 	}
 	p.asked = to
+}
+
+// Used returns the length of b without the zeros at its end.
+func Used(b []byte) int {
+	n := len(b)
+	for n >= 8 && binary.NativeEndian.Uint64(b[n-8:]) == 0 {
+		n -= 8
+	}
+	for n > 0 && b[n-1] == 0 {
+		n--
+	}
+	return n
 }

@@ -103,28 +103,21 @@ func (c *Config) Validate() error {
 		identity.CheckAddress("listen", c.Listen),
 		c.checkBrokers(),
 		c.checkRights(),
-		within("defaultTopicQueueNums", c.DefaultTopicQueueNums, 1, 65535),
-		within("classic.maxPullMessages", c.Classic.MaxPullMessages, 1, MostPullMessages),
-		within("classic.maxPullBytes", c.Classic.MaxPullBytes, 1, MostPullBytes),
-		within("classic.sendMsgTimeout", c.Classic.SendMsgTimeout, 100*time.Millisecond, time.Minute),
-		within("maxMessageSize", c.MaxMessageSize, 1, 256<<20),
-		within("maxDelayTime", c.MaxDelayTime, time.Second, 366*24*time.Hour),
-		within("minInvisibleTime", c.MinInvisibleTime, time.Millisecond, time.Hour),
-		within("longPollingTimeout", c.LongPollingTimeout, time.Second, 20*time.Second),
-		within("maxReceives", c.MaxReceives, 1, 1<<20),
+		errdefs.Within("defaultTopicQueueNums", c.DefaultTopicQueueNums, 1, 65535),
+		errdefs.Within("classic.maxPullMessages", c.Classic.MaxPullMessages, 1, MostPullMessages),
+		errdefs.Within("classic.maxPullBytes", c.Classic.MaxPullBytes, 1, MostPullBytes),
+		errdefs.Within("classic.sendMsgTimeout", c.Classic.SendMsgTimeout, 100*time.Millisecond, time.Minute),
+		errdefs.Within("maxMessageSize", c.MaxMessageSize, 1, 256<<20),
+		errdefs.Within("maxDelayTime", c.MaxDelayTime, time.Second, 366*24*time.Hour),
+		errdefs.Within("minInvisibleTime", c.MinInvisibleTime, time.Millisecond, time.Hour),
+		errdefs.Within("longPollingTimeout", c.LongPollingTimeout, time.Second, 20*time.Second),
+		errdefs.Within("maxReceives", c.MaxReceives, 1, 1<<20),
 		c.checkClassic(),
 		c.checkAdminAPI(),
 		c.checkDrain(),
-		within("classic.drainTimeout", c.Classic.DrainTimeout, 0, max(time.Hour, c.DrainDelay)),
+		errdefs.Within("classic.drainTimeout", c.Classic.DrainTimeout, 0, max(time.Hour, c.DrainDelay)),
 		c.checkTLS(),
 	)
-}
-
-func within[T cmp.Ordered](key string, v, least, most T) error {
-	if v < least || v > most {
-		return errdefs.Invalid(key, "%v is not within %v and %v", v, least, most)
-	}
-	return nil
 }
 
 func (c *Config) checkDrain() error {

@@ -13,6 +13,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
@@ -209,7 +210,7 @@ func (a *app) upstream(u mastership.UpstreamLink) *storagev1.UpstreamStatus {
 	out := &storagev1.UpstreamStatus{
 		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.ReadableEnd,
 		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.ConnectCount, DroppedBytes: u.BytesDroppedForGood,
-		LastReceive: stamp(raw.LastReceive), ConnectedAt: stamp(raw.ConnectedAt),
+		LastReceive: grpcx.Timestamp(raw.LastReceive), ConnectedAt: grpcx.Timestamp(raw.ConnectedAt),
 	}
 	if out.Reason == "" && raw.Reason != "" && !raw.Connected {
 		out.Reason, out.Remedy = raw.Reason, cmp.Or(raw.Remedy, mastership.DefaultRemedy(raw.Reason))
@@ -220,8 +221,10 @@ func (a *app) upstream(u mastership.UpstreamLink) *storagev1.UpstreamStatus {
 func slaveStatus(s replication.SlaveStatus) *storagev1.SlaveStatus {
 	return &storagev1.SlaveStatus{
 		NodeId: s.NodeID, Address: s.Address, State: storagev1.LinkState(s.State), AckedOffset: s.Acked, SentOffset: s.Sent,
-		LagBytes: s.LagBytes, Lag: durationpb.New(s.Lag), LastReport: stamp(s.LastReport), ConnectedAt: stamp(s.Connected),
-		InSync: s.InSync, Legacy: s.Legacy, Tls: s.TLS, Reason: s.Reason, Remedy: cmp.Or(s.Remedy, mastership.DefaultRemedy(s.Reason)),
+		LagBytes: s.LagBytes, Lag: durationpb.New(s.Lag), LastReport: grpcx.Timestamp(s.LastReport),
+		ConnectedAt: grpcx.Timestamp(s.Connected),
+		InSync:      s.InSync, Legacy: s.Legacy, Tls: s.TLS, Reason: s.Reason,
+		Remedy: cmp.Or(s.Remedy, mastership.DefaultRemedy(s.Reason)),
 	}
 }
 
@@ -231,8 +234,9 @@ func topicTable(st topics.State) *storagev1.TopicTableStatus {
 		return nil
 	}
 	return &storagev1.TopicTableStatus{
-		Address: st.ConfigSyncAddress, Current: st.UpToDate, Known: st.HasTable, Topics: int64(st.TopicCount), UpdatedAt: stamp(st.LastAnswerAt),
-		Reason: st.Reason, Remedy: st.Remedy,
+		Address: st.ConfigSyncAddress, Current: st.UpToDate, Known: st.HasTable, Topics: int64(st.TopicCount),
+		UpdatedAt: grpcx.Timestamp(st.LastAnswerAt),
+		Reason:    st.Reason, Remedy: st.Remedy,
 	}
 }
 
@@ -247,12 +251,4 @@ func knownDamage(k check.DamageSummary) *storagev1.KnownDamage {
 			&storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.UnitName, FoundBy: p.FoundBy})
 	}
 	return out
-}
-
-// stamp is nil for the zero time.
-func stamp(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
 }

@@ -177,7 +177,8 @@ func (a *app) witnessOnlyStatus() *storagev1.StatusResponse {
 func (a *app) witnessedPairs() (all []*storagev1.WitnessedPair) {
 	for _, p := range a.witness.Pairs() {
 		all = append(all, &storagev1.WitnessedPair{
-			BrokerName: p.BrokerName, Epoch: p.Record.Epoch.Number, Nodes: p.Record.InSync, LastCall: stamp(p.LastCall),
+			BrokerName: p.BrokerName, Epoch: p.Record.Epoch.Number, Nodes: p.Record.InSync,
+			LastCall: grpcx.Timestamp(p.LastCall),
 		})
 	}
 	return all

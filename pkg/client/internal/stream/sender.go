@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
-	"github.com/tandemlog/tandem/pkg/client/internal/watchdog"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // What a stream has under way before the node has said how much it may.
@@ -77,7 +77,7 @@ type Sender[V, R, Req, Resp any] struct {
 	err     error // why Run ended; nil while it may be called
 
 	// Of the stream that is open:
-	timer   *watchdog.Timer
+	timer   *grpcx.Watchdog
 	base    uint64 // sequence of the item before number 1
 	last    uint64 // number of the first item of the last request
 	refused bool   // another node has to take the items: nothing more is sent

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
-	"github.com/tandemlog/tandem/pkg/client/internal/watchdog"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // Session carries one stream to the node at addr from its opening to its end and settles what was on it. An answer that
@@ -19,7 +19,7 @@ func (s *Sender[V, R, Req, Resp]) Session(
 	ctx context.Context, addr string, limit time.Duration,
 	open func(context.Context, ...grpc.CallOption) (grpc.BidiStreamingClient[Req, Resp], error),
 ) (progress bool, err error) {
-	ctx, timer := watchdog.New(ctx, limit, s.o.Stalled)
+	ctx, timer := grpcx.NewWatchdog(ctx, limit, s.o.Stalled)
 	defer timer.End()
 	stream, err := open(ctx)
 	if err != nil {

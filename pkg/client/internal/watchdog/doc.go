@@ -1,4 +1,4 @@
 // Package watchdog ends a stream whose other side sends nothing although an answer is due.
 //
-// What this package does not do: it knows no gRPC and decides nothing about retries.
+// What this package does not do: it decides nothing about retries.
 package watchdog

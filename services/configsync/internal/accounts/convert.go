@@ -1,9 +1,8 @@
 package accounts
 
 import (
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
 )
 
@@ -20,9 +19,7 @@ func accountToProto(a *rights.Account) *configsyncv1.Account {
 			SendMessages: a.Quota.SendMessages, SendBytes: a.Quota.SendBytes, ReceiveBytes: a.Quota.ReceiveBytes,
 		},
 	}
-	if !a.OldUntil.IsZero() {
-		out.PreviousSecretUntil = timestamppb.New(a.OldUntil)
-	}
+	out.PreviousSecretUntil = grpcx.Timestamp(a.OldUntil)
 	for _, r := range a.Rules {
 		out.Rules = append(out.Rules, ruleToProto(r))
 	}

@@ -84,7 +84,8 @@ func unknownFieldsJSON(fields []entry.RawJSONField) string {
 	var b strings.Builder
 	for i, f := range fields {
 		b.WriteByte("{,"[min(i, 1)])
-		b.WriteString(jsonQuote(f.Name))
+		name, _ := json.Marshal(f.Name) // A string always has an encoding.
+		b.Write(name)
 		b.WriteByte(':')
 		b.WriteString(fastjson.Plain(f.Raw))
 	}
@@ -143,14 +144,6 @@ func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup
 		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownFieldsJSON(c.UnknownFields),
 		ForbiddenTopics: t.ForbiddenTopics(c.Name), Etag: t.Etag(e),
 	}
-}
-
-func jsonQuote(s string) string {
-	b, err := json.Marshal(s)
-	if err != nil {
-		return `""`
-	}
-	return string(b)
 }
 
 // compactJSONObject returns a JSON object as tables keep it.

@@ -11,16 +11,16 @@ import (
 
 // EncodeExpired returns the body of the record of expiry. Equal records have equal bodies.
 func EncodeExpired(e archive.Expired) []byte {
-	b := appendNumbers(nil, int64(len(e.Segments)))
+	b := AppendNumbers(nil, int64(len(e.Segments)))
 	for _, n := range e.Segments {
-		b = appendNumbers(binary.BigEndian.AppendUint64(b, n.Epoch.ID), n.Epoch.Number, n.From, n.To)
+		b = AppendNumbers(binary.BigEndian.AppendUint64(b, n.Epoch.ID), n.Epoch.Number, n.From, n.To)
 	}
-	b = appendNumbers(b, int64(len(e.Topics)))
+	b = AppendNumbers(b, int64(len(e.Topics)))
 	for _, from := range slices.Sorted(maps.Keys(e.Topics)) {
-		b = appendTopics(appendNumbers(b, from), e.Topics[from])
+		b = appendTopics(AppendNumbers(b, from), e.Topics[from])
 	}
 	u := e.Unrecorded
-	b = appendNumbers(b, e.Points, u.Epoch, u.Time, u.Below, u.Keep)
+	b = AppendNumbers(b, e.Points, u.Epoch, u.Time, u.Below, u.Keep)
 	return appendTopics(b, u.Topics)
 }
 
@@ -46,9 +46,9 @@ func ParseExpired(body []byte) (archive.Expired, error) {
 
 // appendTopics appends a list of topics, each with a number.
 func appendTopics(b []byte, topics map[string]int64) []byte {
-	b = appendNumbers(b, int64(len(topics)))
+	b = AppendNumbers(b, int64(len(topics)))
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		b = appendNumbers(appendBytes(b, topic), topics[topic])
+		b = AppendNumbers(appendBytes(b, topic), topics[topic])
 	}
 	return b
 }

@@ -93,11 +93,11 @@ func (x Index) MayHaveDamage() bool {
 
 // Encode returns the body of an index.
 func (x Index) Encode() []byte {
-	b := appendNumbers(nil, int64(len(x)))
+	b := AppendNumbers(nil, int64(len(x)))
 	for _, part := range x {
-		b = appendNumbers(binary.BigEndian.AppendUint32(b, part.CRC), part.To-part.From, int64(len(part.Packs)))
+		b = AppendNumbers(binary.BigEndian.AppendUint32(b, part.CRC), part.To-part.From, int64(len(part.Packs)))
 		for _, p := range part.Packs {
-			b = appendTopics(appendNumbers(append(b, p.Name.Sum[:]...), p.Newest), p.Topics)
+			b = appendTopics(AppendNumbers(append(b, p.Name.Sum[:]...), p.Newest), p.Topics)
 			b = appendBytes(appendPlace(b, p.Map), p.blocks)
 		}
 	}
@@ -131,7 +131,7 @@ func parsePack(r *packed.Reader, name archive.Name) Pack {
 }
 
 func appendPlace(b []byte, p Place) []byte {
-	return binary.BigEndian.AppendUint32(appendNumbers(b, p.At, p.Size), p.CRC)
+	return binary.BigEndian.AppendUint32(AppendNumbers(b, p.At, p.Size), p.CRC)
 }
 
 func parsePlace(r *packed.Reader) Place {
@@ -143,7 +143,8 @@ func (p *Pack) setBlocks(blocks []Block) {
 	topics := p.topicNumbers()
 	for _, b := range blocks {
 		topic, _ := slices.BinarySearch(topics, b.Topic)
-		p.blocks = appendNumbers(appendPlace(p.blocks, b.Place), int64(topic), int64(uint32(b.Queue+1)), b.First, b.Count,
+		p.blocks = AppendNumbers(appendPlace(p.blocks, b.Place), int64(topic), int64(uint32(b.Queue+1)), b.First,
+			b.Count,
 			p.Newest-b.Newest, b.Newest-b.Oldest, b.Log.From-p.Name.From, b.Log.To-b.Log.From)
 	}
 }

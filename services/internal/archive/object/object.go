@@ -45,9 +45,9 @@ func (o Object) Body() ([]byte, error) {
 
 // EncodeHistory returns the body of an epoch object.
 func EncodeHistory(h epochs.History) []byte {
-	b := appendNumbers(nil, int64(len(h)))
+	b := AppendNumbers(nil, int64(len(h)))
 	for _, e := range h {
-		b = appendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Epoch, e.Start)
+		b = AppendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Epoch, e.Start)
 	}
 	return b
 }
@@ -90,8 +90,8 @@ func ParseMark(body []byte) ([]archive.Name, error) {
 	return names, nil
 }
 
-// appendNumbers appends varints without a sign. A negative number takes ten bytes, and only [signed] reads it.
-func appendNumbers(b []byte, numbers ...int64) []byte {
+// AppendNumbers appends each number as an unsigned varint.
+func AppendNumbers(b []byte, numbers ...int64) []byte {
 	for _, n := range numbers {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
@@ -103,7 +103,7 @@ func signed(r *packed.Reader) int64 { return int64(r.Uvarint(math.MaxUint64)) }
 
 // appendBytes appends data after its length. Unlike a text, it need not be UTF-8.
 func appendBytes[T string | []byte](b []byte, data T) []byte {
-	return append(appendNumbers(b, int64(len(data))), data...)
+	return append(AppendNumbers(b, int64(len(data))), data...)
 }
 
 func takeBytes(r *packed.Reader) []byte { return r.Take(r.Count()) }

@@ -198,7 +198,7 @@ func (p *Pack) fill(buffers *Buffers, data []byte, at int64, items map[string]*[
 		}
 	}
 	// The part's offset distinguishes two packs of a segment that have equal bytes.
-	out := appendNumbers(buffers.begin(p.Name, size+8*count+2*binary.MaxVarintLen64), at)
+	out := AppendNumbers(buffers.begin(p.Name, size+8*count+2*binary.MaxVarintLen64), at)
 	var blocks []Block
 	places := make([][2]int32, 0, count)
 	for _, topic := range topics {
@@ -227,7 +227,7 @@ func (p *Pack) fill(buffers *Buffers, data []byte, at int64, items map[string]*[
 	slices.SortFunc(places, func(a, b [2]int32) int { return cmp.Compare(a[0], b[0]) })
 	start, last := len(out), p.Name.From
 	for _, place := range places {
-		out, last = appendNumbers(out, at+int64(place[0])-last, int64(place[1])), at+int64(place[0])
+		out, last = AppendNumbers(out, at+int64(place[0])-last, int64(place[1])), at+int64(place[0])
 	}
 	p.Map = Place{int64(start), int64(len(out) - start), crc32.Checksum(out[start:], castagnoli)}
 	p.Name.Sum = sumOf(out)

@@ -54,21 +54,21 @@ type Start struct {
 // Encode returns the body of a point. Equal points have equal bodies.
 func (p Point) Encode() []byte {
 	if n := p.Notes; n != (Notes{}) {
-		tables := map[string][]byte{notesTable: appendNumbers(nil, n.OffsetsTime, n.Keep, n.Previous)}
+		tables := map[string][]byte{notesTable: AppendNumbers(nil, n.OffsetsTime, n.Keep, n.Previous)}
 		maps.Copy(tables, p.Tables)
 		p.Tables = tables
 	}
-	b := appendNumbers(nil, p.FileSize, int64(len(p.Starts)))
+	b := AppendNumbers(nil, p.FileSize, int64(len(p.Starts)))
 	for _, s := range p.Starts {
-		b = appendNumbers(appendBytes(b, s.Topic), int64(s.Queue), s.Offset)
+		b = AppendNumbers(appendBytes(b, s.Topic), int64(s.Queue), s.Offset)
 	}
-	b = appendNumbers(appendBytes(b, p.Accounts), int64(len(p.Tables)))
+	b = AppendNumbers(appendBytes(b, p.Accounts), int64(len(p.Tables)))
 	var body bytes.Buffer
 	// The level is valid, and a buffer takes every write.
 	w, _ := gzip.NewWriterLevel(&body, gzip.BestSpeed)
 	_, _ = w.Write(b)
 	for _, name := range slices.Sorted(maps.Keys(p.Tables)) {
-		_, _ = w.Write(appendNumbers(appendBytes(nil, name), int64(len(p.Tables[name]))))
+		_, _ = w.Write(AppendNumbers(appendBytes(nil, name), int64(len(p.Tables[name]))))
 		_, _ = w.Write(p.Tables[name])
 	}
 	_ = w.Close()

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -216,9 +217,7 @@ func (s *Summary) findHoles(l remote.Listing, h epochs.History, window archive.R
 	c := l.Contents
 	c.Names = slices.DeleteFunc(slices.Clone(c.Names), func(n archive.Name) bool { return n.Kind == archive.KindMark })
 	names := c.Lasting()
-	for n := range l.Damaged {
-		names = append(names, n)
-	}
+	names = slices.AppendSeq(names, maps.Keys(l.Damaged))
 	cover := archive.CoverOf(h, names, archive.KindIndex, archive.KindTail, archive.KindGap)
 	for _, hole := range cover.Holes(window) {
 		s.Problems = append(s.Problems, archive.ErrMissing.With("from", hole.From).With("to", hole.To))

@@ -130,12 +130,7 @@ func (f *Follower) sourceProblems() []error {
 	return all
 }
 
-func latest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 func (f *Follower) home() (isHome, leads bool) {
 	if f.o.Role == nil {

@@ -84,7 +84,7 @@ func (n *opening) endsAt(p meta.Point) bool {
 	}
 	size := min(entry.HeaderSize, f.End()-p.Pos)
 	f.Touch(p.Pos-f.Start(), size)
-	return entry.Used(f.BytesFrom(p.Pos-f.Start(), size)[:size]) == 0 && f == n.data.Last()
+	return mappedfile.Used(f.BytesFrom(p.Pos-f.Start(), size)[:size]) == 0 && f == n.data.Last()
 }
 
 // findBase sees that the files begin where the log does. A folder from which DLedger has removed files begins after the
@@ -173,7 +173,7 @@ func (n *opening) clearBehind(behind bool) error {
 	for _, f := range n.idx.Files() {
 		used, from := 0, max(at, f.Start())
 		if to := f.DataEnd(); from < to {
-			mappedfile.Guard(n.idx.Files(), func() { used = entry.Used(f.Bytes()[from-f.Start() : to-f.Start()]) })
+			mappedfile.Guard(n.idx.Files(), func() { used = mappedfile.Used(f.Bytes()[from-f.Start() : to-f.Start()]) })
 		}
 		if used > 0 {
 			if err := n.idx.Discard(at); err != nil {

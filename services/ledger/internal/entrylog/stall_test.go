@@ -111,7 +111,7 @@ func TestAStartFindsBytesBehindReservedSpace(t *testing.T) {
 	testkit.WantError(t, err, nil)
 	defer closeLog(t, l)
 	all := make([]byte, o.DataFileSize)
-	if _, err = data.ReadAt(all, 0); err != nil || !r.TailCleared || r.Last != 4 || int64(entry.Used(all)) != end {
-		t.Errorf("%d bytes are used, want %d: %+v, %v", entry.Used(all), end, r, err)
+	if _, err = data.ReadAt(all, 0); err != nil || !r.TailCleared || r.Last != 4 || int64(mappedfile.Used(all)) != end {
+		t.Errorf("%d bytes are used, want %d: %+v, %v", mappedfile.Used(all), end, r, err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // A disk with a limit delivers in bursts, and the readers of a burst keep all processors busy. Go looks at the network
@@ -110,10 +112,7 @@ func (l *Log) AwaitColdSlot(ctx context.Context, offset int64) (*ColdSlot, error
 		return nil, ctx.Err()
 	}
 	if rest := time.Until(s.restUntil); rest > shortestRest {
-		select {
-		case <-time.After(rest):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, rest)
 	}
 	if !time.Now().Before(s.workUntil) {
 		s.workUntil = l.awaitSends(ctx)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 const (
@@ -33,8 +35,5 @@ func (y *diskYield) wait(ctx context.Context) {
 	if began == nil || time.Since(*began) >= yieldTime {
 		return
 	}
-	select {
-	case <-time.After(yieldTime - time.Since(*began)):
-	case <-ctx.Done():
-	}
+	backoff.Sleep(ctx, yieldTime-time.Since(*began))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -87,12 +88,7 @@ func takesNoConnection(ctx context.Context, timeout time.Duration, connect func(
 	if look.Err() != nil {
 		return errors.Is(context.Cause(look), syscall.ECONNREFUSED)
 	}
-	for _, err := range failures[lateListener:] {
-		if !reachesNoMachine(err) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(failures[lateListener:], func(err error) bool { return !reachesNoMachine(err) })
 }
 
 // reachesNoMachine is false for a failure of this machine, such as a lack of file descriptors.

@@ -13,6 +13,7 @@ import (
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rights"
@@ -173,7 +174,7 @@ func (a *app) accountRotateCommand() *cobra.Command {
 			ctx, timed := cmd.Context(), cmd.Flags().Changed("overlap")
 			req := &adminv1.RotateSecretRequest{Name: args[0], Finish: finish}
 			rotate := func(api accountAPI) (accountChangeResponse, error) { return api.RotateSecret(ctx, req) }
-			end := "until `tandemctl account rotate " + shellWord(args[0]) + " --finish`"
+			end := "until `tandemctl account rotate " + errdefs.ShellWord(args[0]) + " --finish`"
 			switch {
 			case finish && (timed || secretFile != ""):
 				return usagef("--finish cannot be combined with --overlap or --secret-file")

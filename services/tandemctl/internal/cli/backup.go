@@ -72,7 +72,7 @@ func (a *app) backup(ctx context.Context, name, from string, force, allowDamage 
 		if name == "-" {
 			report, err = a.errOut, write(a.out)
 		} else {
-			err = writeComplete(name, write)
+			err = writeComplete(name, func(f *os.File) error { return write(f) })
 		}
 		if err != nil {
 			return err
@@ -112,11 +112,11 @@ func (a *app) backupSource(ctx context.Context, b *admin.Broker, from string) (s
 }
 
 // writeComplete gives the file its name only when all of it is on the disk. Only its owner may read it.
-func writeComplete(name string, write func(io.Writer) error) error {
+func writeComplete(name string, write func(*os.File) error) error {
 	dir := filepath.Dir(name)
 	f, err := os.CreateTemp(dir, filepath.Base(name)+".*.tmp")
 	if err != nil {
-		return &usageError{fmt.Errorf("cannot write the file: %w", err)}
+		return usagef("cannot write %s: %v", name, pathless(err))
 	}
 	if err = write(f); err == nil {
 		err = f.Sync()

@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
@@ -28,7 +29,7 @@ func (a *app) withDeadLetters(ctx context.Context, f func(deadLetterAPI) error) 
 
 func deadLetterFilter(q admin.DeadLetterQuery) *adminv1.DeadLetterFilter {
 	return &adminv1.DeadLetterFilter{
-		MessageIds: q.IDs, WaitingOnly: q.Waiting, Since: stampUnlessZero(q.Since), Until: stampUnlessZero(q.Until),
+		MessageIds: q.IDs, WaitingOnly: q.Waiting, Since: grpcx.Timestamp(q.Since), Until: grpcx.Timestamp(q.Until),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
@@ -26,7 +27,7 @@ func (p *proxiedSearch) FindMessages(ctx context.Context, s admin.Search) (found
 	service := adminv1.NewMessageServiceClient(p)
 	req := &adminv1.FindMessagesRequest{
 		Broker: p.broker, Topic: s.Topic, MessageId: s.ID, Key: s.Key, QueueId: s.Queue, TagFilter: s.Tags,
-		Since: stampUnlessZero(s.Since), Until: stampUnlessZero(s.Until),
+		Since: grpcx.Timestamp(s.Since), Until: grpcx.Timestamp(s.Until),
 	}
 	var missing []*adminv1.Failure
 	for more = true; more && len(found) < s.Max; more = req.GetPageToken() != "" {
@@ -86,11 +87,4 @@ func completeBody(ctx context.Context, service adminv1.MessageServiceClient, m *
 		m.Body = append(m.Body, resp.GetData()...)
 		return nil
 	})
-}
-
-func stampUnlessZero(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
 }

@@ -74,7 +74,7 @@ func (a *app) ledgerAppend(ctx context.Context, f *appendFlags, args []string) e
 		t := &appendTally{a: a, quiet: f.quiet, began: time.Now()}
 		appender := c.Appender(ledger.AppenderOptions{NoKey: f.noKey, Channel: f.channel, OnRetry: func(err error, _ time.Duration) { t.trouble.tell(a, err) }})
 		if f.trace {
-			defer t.reportTrace()
+			defer func() { t.reportTrace(a, "leader", t.quiet, t.total) }()
 		}
 		var err error
 		switch {
@@ -121,9 +121,7 @@ type appendTally struct {
 	began  time.Time
 
 	trouble trouble
-
-	firstTrace string // the first trace that an answer has named
-	rowsTrace  string // the trace of the last rows, until it is printed
+	traceNames
 }
 
 func (t *appendTally) each(ctx context.Context, ap *ledger.Appender, bodies iter.Seq[[]byte]) error {
@@ -138,7 +136,7 @@ func (t *appendTally) each(ctx context.Context, ap *ledger.Appender, bodies iter
 		if err := t.add(appended{r.GetIndex(), r.GetTerm(), len(body), r.GetRepeated(), r.GetTraceId()}); err != nil {
 			return err
 		}
-		t.nameTrace()
+		t.nameTrace(t.a)
 	}
 	return nil
 }
@@ -202,35 +200,16 @@ func (t *appendTally) add(e appended) error {
 		note = "stored by an earlier try"
 	}
 	if e.TraceID != t.rowsTrace {
-		t.nameTrace()
+		t.nameTrace(t.a)
 	}
 	t.rowsTrace = e.TraceID
 	t.rows.row(itoa(e.Index), term, itoa(e.Size), note)
 	return nil
 }
 
-// nameTrace prints the id of a trace after the last of its rows. It writes to stderr, as scripts read the table.
-func (t *appendTally) nameTrace() {
-	if t.rowsTrace != "" {
-		sayf(t.a.errOut, "trace %s\n", t.rowsTrace)
-		t.rowsTrace = ""
-	}
-}
-
-// reportTrace says so if --trace had no effect, or names the first trace if no row has done so.
-func (t *appendTally) reportTrace() {
-	if t.quiet && t.firstTrace != "" {
-		sayf(t.a.errOut, "trace %s\n", t.firstTrace)
-	}
-	if t.total > 0 && t.firstTrace == "" {
-		say(t.a.errOut, "tandemctl: the leader has recorded no trace")
-		t.a.advise(untracedAdvice)
-	}
-}
-
 // end prints the sum of several and returns the error of the command.
 func (t *appendTally) end(err error) error {
-	t.nameTrace()
+	t.nameTrace(t.a)
 	if !t.a.json() && (t.total+t.failed > 1 || t.quiet) {
 		took := time.Since(t.began)
 		sayf(t.a.out, "%d of %d committed in %s (%.0f/s)\n", t.total, t.total+t.failed, human.Duration(took), float64(t.total)/took.Seconds())

@@ -24,7 +24,7 @@ func TestLedgerAppendNamesEachTraceOnce(t *testing.T) {
 		}
 	}
 	err := tally.end(nil)
-	tally.reportTrace()
+	tally.reportTrace(tally.a, "leader", tally.quiet, tally.total)
 	if err != nil || errOut.String() != "trace aa\ntrace bb\n" {
 		t.Errorf("stderr is %q, and the error is %v", errOut.String(), err)
 	}

@@ -128,7 +128,7 @@ func execPrefixes(storage string) []string {
 	host, _, _ := net.SplitHostPort(storage) // It was dialled.
 	switch labels := strings.Split(host, "."); {
 	case len(labels) > 3 && labels[3] == "svc": // POD.SERVICE.NAMESPACE.svc
-		pod, namespace := shellWord(labels[0]), shellWord(labels[2])
+		pod, namespace := errdefs.ShellWord(labels[0]), errdefs.ShellWord(labels[2])
 		return []string{fmt.Sprintf("kubectl exec -i -n %s %s -- tandemctl --cluster", namespace, pod)}
 	case slices.Contains([]string{"master", "slave1", "slave2"}, host):
 		return []string{"docker compose -p tandem exec " + host + " tandemctl"}
@@ -151,7 +151,7 @@ func withoutConnectionFlags(args []string) string {
 	for i := 0; i < len(args); i++ {
 		name, _, hasValue := strings.Cut(args[i], "=")
 		if takesValue, found := connectionFlags[name]; !found || slices.Contains(kept, "--") {
-			kept = append(kept, shellWord(args[i]))
+			kept = append(kept, errdefs.ShellWord(args[i]))
 		} else if takesValue && !hasValue {
 			i++
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/playground"
 )
 
@@ -182,7 +183,7 @@ func (p *play) leave() {
 		p.printEvent(playEvent{Event: "stopped"})
 		return
 	}
-	dir := shellWord(p.Dir)
+	dir := errdefs.ShellWord(p.Dir)
 	names := playground.MarkFile
 	for _, n := range slices.Concat(p.Nodes, p.Witnesses) {
 		names += " " + n.Name
@@ -273,7 +274,7 @@ func (p *play) introduce() {
 func (p *play) introduceArchive(w io.Writer) {
 	if p.Archive {
 		sayf(w, "  %[1]s archive list --archive %[2]s\n  %[1]s restore --archive %[2]s ./restored\n",
-			p.a.name(), shellWord(p.ArchiveURL()))
+			p.a.name(), errdefs.ShellWord(p.ArchiveURL()))
 	}
 }
 

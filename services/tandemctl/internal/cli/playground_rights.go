@@ -5,13 +5,14 @@ import (
 	"io"
 	"strings"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/playground"
 )
 
 // introduceAdmin prints the credentials of the playground's admin.
 func (p *play) introduceAdmin(w io.Writer) {
 	if p.Rights {
-		sayf(w, "  export %s=%s\n  export %s=%s\n", accountVar, playground.Admin, secretVar, shellWord(p.Secret))
+		sayf(w, "  export %s=%s\n  export %s=%s\n", accountVar, playground.Admin, secretVar, errdefs.ShellWord(p.Secret))
 	}
 }
 

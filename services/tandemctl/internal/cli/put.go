@@ -122,7 +122,7 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 		t.shareTraces = f.trace || f.stream || f.batch > 0
 		if f.trace {
 			ctx = tracing.Request(ctx)
-			defer t.reportTrace()
+			defer func() { t.reportTrace(a, "master", t.quiet, t.total) }()
 		}
 		messages := f.messages(bodies, like)
 		p := c.Producer(o)
@@ -333,9 +333,8 @@ type tally struct {
 	reason  string
 	group   *group // set where slaves were too few
 
-	firstTrace  string // the first trace that a result has named
-	shareTraces bool   // several rows may be of one
-	rowsTrace   string // of the last rows, until it is printed
+	traceNames
+	shareTraces bool // several rows may be of one
 
 	trouble      trouble
 	giveUp       context.CancelFunc
@@ -387,7 +386,7 @@ func (t *tally) add(r *client.Result) error {
 
 // end prints the sum of several and returns the error of the command.
 func (t *tally) end(err error) error {
-	t.nameTrace()
+	t.nameTrace(t.a)
 	if !t.a.json() && (t.total+t.failed > 1 || t.quiet) {
 		took := time.Since(t.began)
 		sayf(t.a.out, "%s in %s (%.0f/s)", human.Plural(t.total+t.failed, "message"), human.Duration(took), float64(t.total)/took.Seconds())

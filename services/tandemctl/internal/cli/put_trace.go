@@ -21,30 +21,36 @@ func (t *tally) inTrace(ctx context.Context) context.Context {
 // tracedRow prints a row. The id of a trace follows the last of its rows.
 func (t *tally) tracedRow(r *client.Result) {
 	if r.GetTraceId() != t.rowsTrace {
-		t.nameTrace()
+		t.nameTrace(t.a)
 	}
 	t.row(r)
 	t.rowsTrace = r.GetTraceId()
 	if !t.shareTraces {
-		t.nameTrace()
+		t.nameTrace(t.a)
 	}
 }
 
-// nameTrace writes to stderr, as scripts read the table.
-func (t *tally) nameTrace() {
+// traceNames holds the ids of the traces that `put` and `ledger append` print.
+type traceNames struct {
+	firstTrace string // the first trace that an answer has named
+	rowsTrace  string // the trace of the last rows, until it is printed
+}
+
+// nameTrace prints the id of a trace after the last of its rows. It writes to stderr, as scripts read the table.
+func (t *traceNames) nameTrace(a *app) {
 	if t.rowsTrace != "" {
-		sayf(t.a.errOut, "trace %s\n", t.rowsTrace)
+		sayf(a.errOut, "trace %s\n", t.rowsTrace)
 		t.rowsTrace = ""
 	}
 }
 
-// reportTrace says that --trace had no effect, or names the trace if no row has done so.
-func (t *tally) reportTrace() {
-	if t.quiet && t.firstTrace != "" {
-		sayf(t.a.errOut, "trace %s\n", t.firstTrace)
+// reportTrace says so if --trace had no effect on the node in a role, or names the first trace if no row has done so.
+func (t *traceNames) reportTrace(a *app, role string, quiet bool, answers int) {
+	if quiet && t.firstTrace != "" {
+		sayf(a.errOut, "trace %s\n", t.firstTrace)
 	}
-	if t.total > 0 && t.firstTrace == "" {
-		say(t.a.errOut, "tandemctl: the master has recorded no trace")
-		t.a.advise(untracedAdvice)
+	if answers > 0 && t.firstTrace == "" {
+		sayf(a.errOut, "tandemctl: the %s has recorded no trace\n", role)
+		a.advise(untracedAdvice)
 	}
 }

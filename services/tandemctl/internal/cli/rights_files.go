@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/textfile"
-	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/aclimport"
 )
 
@@ -82,19 +80,10 @@ func replaceFile(name string, data []byte) error {
 	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
 		return os.WriteFile(name, data, 0o644)
 	}
-	file, err := os.CreateTemp(filepath.Dir(name), ".rights-")
-	if err != nil {
-		return usagef("cannot write %s: %v", name, pathless(err))
-	}
-	_, err = file.Write(data)
-	if err = cmp.Or(err, file.Chmod(0o644), file.Sync(), file.Close()); err == nil {
-		err = os.Rename(file.Name(), name)
-	}
-	if err != nil {
-		_ = os.Remove(file.Name()) // the other error says more
-		return err
-	}
-	return vfs.OS().SyncDir(filepath.Dir(name))
+	return writeComplete(name, func(f *os.File) error {
+		_, err := f.Write(data)
+		return cmp.Or(err, f.Chmod(0o644))
+	})
 }
 
 // rightsImportFlags say what is imported, and how.

@@ -131,17 +131,7 @@ func (a *app) name() string {
 	if a.self == "" || a.self == imageEntryPoint {
 		return "tandemctl"
 	}
-	return shellWord(a.self)
-}
-
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
-
-// shellWord quotes s where a shell would take it apart.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return errdefs.ShellWord(a.self)
 }
 
 // flagWords turns grpcx's names of the TLS settings into the flags that set them here.

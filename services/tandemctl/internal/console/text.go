@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
 )
 
 // tone says how well something is. It is a class of the style sheet.
@@ -23,13 +25,7 @@ const (
 )
 
 // count writes 1,234,567.
-func count(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func count(n int64) string { return humanize.Comma(n) }
 
 // counted writes 1 message, or 1,234 messages.
 func counted(n int64, noun string) string {

@@ -33,12 +33,9 @@ func (p *Playground) awaitLedger(ctx context.Context) error {
 
 // newGroup says whether all members answer, and none has been part of a group.
 func newGroup(all []diagnosis.Member) bool {
-	for _, m := range all {
-		if m.Err != nil || m.Status.GetVoter() || m.Status.GetTerm() > 0 || m.Status.GetLastIndex() >= 0 {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(all, func(m diagnosis.Member) bool {
+		return m.Err != nil || m.Status.GetVoter() || m.Status.GetTerm() > 0 || m.Status.GetLastIndex() >= 0
+	})
 }
 
 // bootstrap makes the new group. A member that does not reach another yet is asked again.

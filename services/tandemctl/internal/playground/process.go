@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -103,12 +104,8 @@ func (n *Process) start(env []string, exits chan<- *Process) (err error) {
 
 // childEnv leaves out what would override the nodes' configurations.
 func childEnv(env []string) []string {
-	var out []string
-	for _, kv := range env {
+	return slices.DeleteFunc(slices.Clone(env), func(kv string) bool {
 		of := func(service string) bool { return strings.HasPrefix(kv, "TANDEM_"+service+"_") }
-		if !of("STORAGE") && !of("LEDGER") && !of("CONFIGSYNC") && !of("PROXY") && !of("BROKER") {
-			out = append(out, kv)
-		}
-	}
-	return out
+		return of("STORAGE") || of("LEDGER") || of("CONFIGSYNC") || of("PROXY") || of("BROKER")
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 
@@ -100,7 +99,7 @@ func (f *File) write(s *Snapshot) (err error) {
 	f.savedSize = 0
 	continues := s.HasPrefix(size, f.savedChecksum)
 	if continues {
-		err = f.writeAt(s.Data[size:], size)
+		err = durable.WriteAt(f.fsys, f.path, s.Data[size:], size)
 	}
 	if !continues || errors.Is(err, fs.ErrNotExist) {
 		err = durable.WriteFile(f.fsys, f.path, s.Data)
@@ -110,18 +109,6 @@ func (f *File) write(s *Snapshot) (err error) {
 		f.removeRestoreFile(s)
 	}
 	return err
-}
-
-func (f *File) writeAt(b []byte, at int64) (err error) {
-	out, err := f.fsys.OpenFile(f.path, os.O_RDWR|vfs.Brief, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, out.Close()) }()
-	if _, err := out.WriteAt(b, at); err != nil {
-		return err
-	}
-	return out.Sync()
 }
 
 // RetrySave saves the newest snapshot if the disk had no room for it before.

@@ -12,6 +12,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -103,25 +104,25 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 // watchTable opens a Watch stream for one table, and applies its transfers until the stream ends. If full is true, it
 // asks for the whole table first. took reports whether it has applied any transfer.
 func (se *session) watchTable(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
-	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
-	defer dog.end()
+	ctx, dog := grpcx.NewWatchdog(ctx, se.syncer.opts.SilenceTimeout, errStalled)
+	defer dog.End()
 	req := &configsyncv1.WatchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k)}
 	if !full {
 		req.Have = se.syncer.localVersion(k)
 	}
-	dog.start()
+	dog.Start()
 	m := se.newTransferStats(k, full)
 	stream, err := se.client.Watch(ctx, req)
 	if err != nil {
-		return false, dog.stallErrorOr(err)
+		return false, stallErrorOr(dog, err)
 	}
 	recv := func() (transferPart, error) { return stream.Recv() }
 	for {
 		if err := se.applyTransfer(ctx, m, recv, dog); err != nil {
-			return took, dog.stallErrorOr(err)
+			return took, stallErrorOr(dog, err)
 		}
 		took = true
-		dog.pause() // Silence is normal until the next change, so the watchdog must not fire.
+		dog.Rest() // Silence is normal until the next change, so the watchdog must not fire.
 		m = se.newTransferStats(k, false)
 		m.pushedByMaster = true
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -51,8 +52,8 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 		Full: true, Version: &configsyncv1.TableVersion{Kind: KindToProto(entry.Topics)},
 		Trace: ChangeTraceToProto([]tabletrace.SampledChange{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
 	}
-	ctx, dog := newWatchdog(t.Context(), time.Hour)
-	defer dog.end()
+	ctx, dog := grpcx.NewWatchdog(t.Context(), time.Hour, errStalled)
+	defer dog.End()
 	for range 3 {
 		m := &transferStats{Transfer: tabletrace.Transfer{Kind: entry.Topics, Began: time.Now()}, localWasBroken: true}
 		onlyHeader := func() (transferPart, error) {

@@ -8,6 +8,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
@@ -32,10 +33,10 @@ type transferPart interface {
 
 // applyTransfer receives one transfer and merges it. If it returns nil, the saved table has all that was sent.
 func (se *session) applyTransfer(
-	ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *watchdog,
+	ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *grpcx.Watchdog,
 ) (err error) {
 	s, k, st := se.syncer, m.Kind, se.syncer.tableStates[m.Kind]
-	defer func() { s.transferTracer.record(ctx, m, dog.stallErrorOr(err)) }()
+	defer func() { s.transferTracer.record(ctx, m, stallErrorOr(dog, err)) }()
 	h, d, err := receiveTransfer(k, m.measuringRecv(recv), dog)
 	if err == nil {
 		err = s.checkEpoch(h.GetEpoch())
@@ -44,7 +45,7 @@ func (se *session) applyTransfer(
 		return err
 	}
 	m.FetchedAt = time.Now()
-	dog.pause()       // The master has sent all, and the storage may take any time.
+	dog.Rest()        // The master has sent all, and the storage may take any time.
 	st.mergeMu.Lock() // A round and the watch stream may bring the same transfer.
 	defer st.mergeMu.Unlock()
 	own := s.tables.Snapshot(k)
@@ -72,12 +73,14 @@ func (se *session) applyTransfer(
 }
 
 // receiveTransfer reads one transfer; the delta is nil where the sender says that nothing has changed.
-func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watchdog) (*configsyncv1.TransferHeader, *table.Delta, error) {
+func receiveTransfer(
+	k entry.Kind, recv func() (transferPart, error), dog *grpcx.Watchdog,
+) (*configsyncv1.TransferHeader, *table.Delta, error) {
 	p, err := recv()
 	if err != nil {
 		return nil, nil, eofAsIncomplete(err)
 	}
-	dog.start()
+	dog.Start()
 	h := p.GetHeader()
 	switch {
 	case h == nil:
@@ -100,7 +103,7 @@ func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watch
 		if p, err = recv(); err != nil {
 			return nil, nil, eofAsIncomplete(err)
 		}
-		dog.start()
+		dog.Start()
 		if p.GetHeader() != nil {
 			return nil, nil, errBadAnswer.WithMsg("a second header in the middle of an answer")
 		}
@@ -124,16 +127,16 @@ func eofAsIncomplete(err error) error {
 
 // fetchAndMerge asks for one table and merges it.
 func (se *session) fetchAndMerge(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion) error {
-	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
-	defer dog.end()
-	dog.start()
+	ctx, dog := grpcx.NewWatchdog(ctx, se.syncer.opts.SilenceTimeout, errStalled)
+	defer dog.End()
+	dog.Start()
 	req := &configsyncv1.FetchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k), Have: have}
 	m := se.newTransferStats(k, have == nil)
 	stream, err := se.client.Fetch(tracing.Untraced(ctx), req)
 	if err != nil {
-		return dog.stallErrorOr(err)
+		return stallErrorOr(dog, err)
 	}
-	return dog.stallErrorOr(se.applyTransfer(ctx, m, func() (transferPart, error) { return stream.Recv() }, dog))
+	return stallErrorOr(dog, se.applyTransfer(ctx, m, func() (transferPart, error) { return stream.Recv() }, dog))
 }
 
 // applyInlineDelta merges the delta that came with the answer of Check. It returns ErrGap if there is none, or if it
@@ -144,13 +147,13 @@ func (se *session) applyInlineDelta(
 	if len(c.GetDelta()) == 0 {
 		return table.ErrGap
 	}
-	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
-	defer dog.end()
+	ctx, dog := grpcx.NewWatchdog(ctx, se.syncer.opts.SilenceTimeout, errStalled)
+	defer dog.End()
 	m := se.newTransferStats(k, false)
 	m.Began = asked
 	h := &configsyncv1.TransferHeader{Version: c.GetVersion(), Epoch: epoch, Trace: c.GetTrace()}
 	p := &configsyncv1.FetchResponse{Header: h, Chunk: c.GetDelta()}
-	return dog.stallErrorOr(se.applyTransfer(ctx, m, func() (transferPart, error) { return p, nil }, dog))
+	return stallErrorOr(dog, se.applyTransfer(ctx, m, func() (transferPart, error) { return p, nil }, dog))
 }
 
 // Pull returns a peer's table, whatever the peer's role.
@@ -169,17 +172,17 @@ func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *transfe
 	if err != nil {
 		return nil, err
 	}
-	ctx, dog := newWatchdog(ctx, s.opts.SilenceTimeout)
-	defer dog.end()
-	dog.start()
+	ctx, dog := grpcx.NewWatchdog(ctx, s.opts.SilenceTimeout, errStalled)
+	defer dog.End()
+	dog.Start()
 	stream, err := client.Fetch(ctx, &configsyncv1.FetchRequest{Caller: s.identity(true), Kind: KindToProto(k)})
 	if err != nil {
-		return nil, dog.stallErrorOr(err)
+		return nil, stallErrorOr(dog, err)
 	}
 	_, d, err := receiveTransfer(k, m.measuringRecv(func() (transferPart, error) { return stream.Recv() }), dog)
 	switch {
 	case err != nil:
-		return nil, dog.stallErrorOr(err)
+		return nil, stallErrorOr(dog, err)
 	case d == nil || !d.Full:
 		return nil, errBadAnswer.WithMsg("the complete table was asked for")
 	}
@@ -208,33 +211,9 @@ func (s *Syncer) localVersions(ks []entry.Kind) []*configsyncv1.TableVersion {
 	return out
 }
 
-// watchdog ends a context when the other side is silent for too long while something is due.
-type watchdog struct {
-	timer   *time.Timer
-	timeout time.Duration
-	ctx     context.Context //nolint:containedctx // its cause is the answer
-	cancel  context.CancelCauseFunc
-}
-
-func newWatchdog(ctx context.Context, d time.Duration) (context.Context, *watchdog) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	w := &watchdog{timeout: d, ctx: ctx, cancel: cancel}
-	w.timer = time.AfterFunc(d, func() { cancel(errStalled.With("after", d)) })
-	w.timer.Stop()
-	return ctx, w
-}
-
-func (w *watchdog) start() { w.timer.Reset(w.timeout) }
-func (w *watchdog) pause() { w.timer.Stop() }
-
-func (w *watchdog) end() {
-	w.timer.Stop()
-	w.cancel(nil)
-}
-
 // stallErrorOr returns errStalled if the watchdog has ended the call, and otherwise err.
-func (w *watchdog) stallErrorOr(err error) error {
-	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, errStalled) {
+func stallErrorOr(dog *grpcx.Watchdog, err error) error {
+	if cause := dog.Cause(err); errors.Is(cause, errStalled) {
 		return cause
 	}
 	return err

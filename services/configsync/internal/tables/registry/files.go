@@ -56,16 +56,6 @@ func (s *tableStore) updateState(f func(*TableState)) {
 	f(&s.state)
 }
 
-// lockDisk takes the writer's lock, unless ctx ends first.
-func (s *tableStore) lockDisk(ctx context.Context) error {
-	select {
-	case s.diskLock <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // bytesPerSaveInterval is how much of a JSON file is rewritten in one FileSaveInterval, on average.
 const bytesPerSaveInterval = 512 << 10
 
@@ -81,8 +71,10 @@ func (s *tableStore) isFileSaveDue() bool {
 // saveFileIfChanged writes the JSON file if the table has changed. It must not be called concurrently. Readers and
 // changes go on while the file is written.
 func (s *tableStore) saveFileIfChanged(ctx context.Context) error {
-	if err := s.lockDisk(ctx); err != nil {
-		return err
+	select {
+	case s.diskLock <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 	s.updateState(func(k *TableState) { k.FileWriteBegan = time.Now() })
 	defer s.updateState(func(k *TableState) { k.FileWriteBegan = time.Time{} })

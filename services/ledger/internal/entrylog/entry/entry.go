@@ -1,6 +1,7 @@
 package entry
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 
@@ -206,17 +207,5 @@ func PutBlank(b []byte, rest int64) {
 // IsBlank reports whether rest, all that is left of a file, is a record that closes it.
 func IsBlank(rest []byte) bool {
 	return len(rest) >= BlankSize && binary.BigEndian.Uint32(rest) == 0xFFFFFFFF && int64(binary.BigEndian.Uint32(rest[4:])) == int64(len(rest)) &&
-		Used(rest[BlankSize:]) == 0
-}
-
-// Used returns the length of b without the zeros at its end.
-func Used(b []byte) int {
-	n := len(b)
-	for n >= 8 && binary.NativeEndian.Uint64(b[n-8:]) == 0 {
-		n -= 8
-	}
-	for n > 0 && b[n-1] == 0 {
-		n--
-	}
-	return n
+		bytes.Count(rest[BlankSize:], []byte{0}) == len(rest)-BlankSize
 }

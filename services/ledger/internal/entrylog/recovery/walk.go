@@ -129,7 +129,7 @@ func (w *walk) judge(cause error) error {
 		}
 		begin := max(from, f.Start())
 		b := f.Bytes()[begin-f.Start():]
-		used := entry.Used(b[:max(0, f.DataEnd()-begin)]) // what is only reserved is not read
+		used := mappedfile.Used(b[:max(0, f.DataEnd()-begin)]) // what is only reserved is not read
 		if used == 0 {
 			continue
 		}

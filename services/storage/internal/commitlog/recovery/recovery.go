@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 
@@ -198,7 +197,7 @@ func ZeroAfter(files []*mappedfile.File, end, writeLimit int64) (int64, error) {
 			continue
 		}
 		n := int64(0)
-		mappedfile.Guard(files, func() { n = usedBytes(bytesAfterEnd(f, end, writeLimit)) })
+		mappedfile.Guard(files, func() { n = int64(mappedfile.Used(bytesAfterEnd(f, end, writeLimit))) })
 		if n == 0 {
 			continue
 		}
@@ -236,18 +235,6 @@ func ClearFrom(files []*mappedfile.File, offset int64) error {
 		}
 	}
 	return nil
-}
-
-// usedBytes returns the length of b without the zeros at its end.
-func usedBytes(b []byte) int64 {
-	n := len(b)
-	for n >= 8 && binary.NativeEndian.Uint64(b[n-8:]) == 0 {
-		n -= 8
-	}
-	for n > 0 && b[n-1] == 0 {
-		n--
-	}
-	return int64(n)
 }
 
 // Unfinished returns the first offset that does not lie inside of the record that begins at end, in f. A slave may have

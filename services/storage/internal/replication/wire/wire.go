@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 )
 
 // Sizes in bytes.
@@ -137,10 +138,7 @@ func ClassifyMore(report int64, more []byte) First {
 
 // printable is true of no offset below 2^61: its first byte would be below ' '.
 func printable(b [ReportSize]byte) bool {
-	for _, c := range b {
-		if (c < ' ' || c > '~') && c != '\r' && c != '\n' && c != '\t' {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(b[:], func(c byte) bool {
+		return (c < ' ' || c > '~') && c != '\r' && c != '\n' && c != '\t'
+	})
 }

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -66,7 +66,7 @@ type failure struct {
 
 func (f failure) toProto() *storagev1.ArchiveFailure {
 	return &storagev1.ArchiveFailure{
-		Reason: f.err.Reason, Message: errorText(f.err), Remedy: f.err.Remedy, Since: timestampOrNil(f.since),
+		Reason: f.err.Reason, Message: errorText(f.err), Remedy: f.err.Remedy, Since: grpcx.Timestamp(f.since),
 	}
 }
 
@@ -209,28 +209,21 @@ func (a *Archiver) Status() *storagev1.ArchiveStatus {
 		return out
 	}
 	out.Uploads, out.Leads, out.SizeBytes = true, p.isNewestMaster, shown.size.bytes
-	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.archivedUpTo, p.start, timestampOrNil(p.newestPointTime)
+	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.archivedUpTo, p.start, grpcx.Timestamp(p.newestPointTime)
 	out.BehindBytes = max(st.CommitLog.Readable-max(p.archivedUpTo, st.CommitLog.First), 0)
 	until := p.archivedUntilTime
 	if p.measured && p.archivedUpTo >= st.CommitLog.Readable {
 		until = time.Now()
 	}
-	out.CompleteUntil, out.Behind = timestampOrNil(until), durationpb.New(0)
+	out.CompleteUntil, out.Behind = grpcx.Timestamp(until), durationpb.New(0)
 	if out.BehindBytes > 0 {
 		out.Behind = durationpb.New(time.Since(cmp.Or(until, s.startedAt)))
 	}
 	for _, gap := range p.gaps[max(len(p.gaps)-maxGaps, 0):] {
 		if at := time.UnixMilli(gap.Object.Time); time.Since(at) <= a.opts.RestoreWindow {
-			out.Gaps = append(out.Gaps, &storagev1.ArchiveGap{FromOffset: gap.From, ToOffset: gap.To, Time: timestampOrNil(at)})
+			out.Gaps = append(out.Gaps,
+				&storagev1.ArchiveGap{FromOffset: gap.From, ToOffset: gap.To, Time: grpcx.Timestamp(at)})
 		}
 	}
 	return out
-}
-
-// timestampOrNil converts a time, and returns nil for the zero time.
-func timestampOrNil(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
 }

@@ -74,18 +74,11 @@ func historyFingerprint(url string, h epochs.History, below int64) uint64 {
 	b := []byte(url)
 	for i, e := range h {
 		if i == 0 || e.Start < below && (i == len(h)-1 || h[i+1].Start > e.Start) {
-			b = appendNumbers(b, int64(e.ID), e.Start)
+			b = object.AppendNumbers(b, int64(e.ID), e.Start)
 		}
 	}
 	_, _ = sum.Write(b) // A hash takes every write.
 	return sum.Sum64()
-}
-
-func appendNumbers(b []byte, numbers ...int64) []byte {
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, uint64(n))
-	}
-	return b
 }
 
 func readNumber(r *packed.Reader) int64 { return int64(r.Uvarint(math.MaxUint64)) }
@@ -123,7 +116,7 @@ func (s *segment) setRuns(runs []queueRun) {
 		if topic == last.topic {
 			topic = ""
 		}
-		s.encodedRuns = appendNumbers(packed.AppendText(s.encodedRuns, topic),
+		s.encodedRuns = object.AppendNumbers(packed.AppendText(s.encodedRuns, topic),
 			int64(r.id), r.logOffset-s.From, r.first, r.end-r.first, int64(r.blockCount))
 		s.encodedRuns = binary.AppendVarint(binary.AppendVarint(s.encodedRuns, r.newestTime-last.newestTime), r.retentionMillis-last.retentionMillis)
 		last = r
@@ -156,11 +149,12 @@ func (s *segment) appendTo(b []byte) []byte {
 		fault = s.faultyObject.String()
 	}
 	b = packed.AppendText(packed.AppendText(b, s.Object.String()), fault)
-	b = appendNumbers(b, int64(s.faultCause), s.From, s.To, s.indexSize, s.packCount, int64(len(s.expiredPackIDs)))
+	b = object.AppendNumbers(b, int64(s.faultCause), s.From, s.To, s.indexSize, s.packCount,
+		int64(len(s.expiredPackIDs)))
 	for _, id := range s.expiredPackIDs {
 		b = binary.AppendUvarint(b, id)
 	}
-	return append(appendNumbers(b, int64(len(s.encodedRuns))), s.encodedRuns...)
+	return append(object.AppendNumbers(b, int64(len(s.encodedRuns))), s.encodedRuns...)
 }
 
 func parseSegment(r *packed.Reader) (s segment) {
@@ -204,7 +198,7 @@ func SavedIndexedEnd(fsys vfs.FS, folder string) int64 {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func (p page) encode(segments []segment) []byte {
-	b := appendNumbers(nil, pageVersion, p.From, p.To, int64(p.historyHash), int64(p.parentsHash))
+	b := object.AppendNumbers(nil, pageVersion, p.From, p.To, int64(p.historyHash), int64(p.parentsHash))
 	for i := range segments {
 		b = segments[i].appendTo(b)
 	}

@@ -46,10 +46,7 @@ func (l TopicState) ShouldExpire(life time.Duration) bool {
 			return false
 		}
 	}
-	for _, group := range l.SubscribedGroups {
-		if max(l.GroupOffsets[group], l.MinOffset) < l.MaxOffset {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(l.SubscribedGroups, func(group string) bool {
+		return max(l.GroupOffsets[group], l.MinOffset) < l.MaxOffset
+	})
 }

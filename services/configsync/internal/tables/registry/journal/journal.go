@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -95,20 +96,12 @@ func (j *Journal) RewriteAndSync() error {
 	return nil
 }
 
-func rewriteAndSync(fsys vfs.FS, name string) (err error) {
+func rewriteAndSync(fsys vfs.FS, name string) error {
 	data, err := readAll(fsys, name)
 	if err != nil {
 		return err
 	}
-	f, err := fsys.OpenFile(name, os.O_RDWR|vfs.Brief, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	if _, err := f.WriteAt(data, 0); err != nil {
-		return err
-	}
-	return f.Sync()
+	return durable.WriteAt(fsys, name, data, 0)
 }
 
 // SegmentFileName returns the file name of a segment of the journal called name.

@@ -1,6 +1,7 @@
 package lite
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -195,9 +196,7 @@ func (t *Table) remove(q *Queue) {
 	t.markChanged(q)
 	if len(t.queues) <= t.peak/4 { // a map keeps the memory of its largest size
 		smaller := make(map[string]*Queue, len(t.queues))
-		for name, q := range t.queues {
-			smaller[name] = q
-		}
+		maps.Copy(smaller, t.queues)
 		t.queues, t.peak = smaller, len(smaller)
 	}
 }

@@ -3,6 +3,7 @@ package summary
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -39,12 +40,7 @@ func (s *Summary) Covers(recreated *Summary) bool {
 	if s == nil {
 		return false
 	}
-	for _, e := range recreated.Queues {
-		if e.Min >= s.Dispatched {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(recreated.Queues, func(e Extent) bool { return e.Min >= s.Dispatched })
 }
 
 // Remove removes the summary and then RecreatedFile, durably: the summary must never be there without it.
