@@ -81,7 +81,13 @@ func setOf(names []Name, kind Kind) map[Name]bool {
 }
 
 func (c Contents) all(kind Kind) []Name {
-	return slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool { return n.Kind != kind })
+	var names []Name
+	for _, n := range c.Names {
+		if n.Kind == kind {
+			names = append(names, n)
+		}
+	}
+	return names
 }
 
 // Points returns the points of a history, newest first. The epoch counts before the time, because a deposed master

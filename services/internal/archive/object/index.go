@@ -144,8 +144,7 @@ func (p *Pack) setBlocks(blocks []Block) {
 	for _, b := range blocks {
 		topic, _ := slices.BinarySearch(topics, b.Topic)
 		p.blocks = AppendNumbers(appendPlace(p.blocks, b.Place), int64(topic), int64(uint32(b.Queue+1)), b.First,
-			b.Count,
-			p.Newest-b.Newest, b.Newest-b.Oldest, b.Log.From-p.Name.From, b.Log.To-b.Log.From)
+			b.Count, p.Newest-b.Newest, b.Newest-b.Oldest, b.Log.From-p.Name.From, b.Log.To-b.Log.From)
 	}
 }
 
