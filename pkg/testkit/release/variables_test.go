@@ -40,6 +40,9 @@ func variablesInSources(t *testing.T) (names []string) {
 		}
 		for _, m := range literal.FindAllStringSubmatch(string(source), -1) {
 			names = append(names, strings.Replace(m[1], "*", "TRACES", 1), strings.Replace(m[1], "*", "METRICS", 1))
+			if option, ok := strings.CutPrefix(m[1], "OTEL_EXPORTER_OTLP_*_"); ok { // Its general variable counts too.
+				names = append(names, "OTEL_EXPORTER_OTLP_"+option)
+			}
 		}
 	}
 	return names
