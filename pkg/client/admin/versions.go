@@ -40,10 +40,20 @@ func (s *Status) examineOtherVersions() {
 }
 
 func (s *Status) examineVersion(service, broker, addr, reported string) {
-	if !version.IsBelowFloor(reported) {
-		return
+	if p, tooOld := VersionProblem(service, addr, reported); tooOld {
+		s.fault(p.Code, broker, addr, p.Reason, p.Remedy)
 	}
-	s.fault("VERSION_TOO_OLD", broker, addr,
-		fmt.Sprintf("the %s at %s is older than %s (its version is %.80q)", service, addr, version.Floor, reported),
-		fmt.Sprintf("upgrade it to version %s first, with the manual of that version", version.Floor))
+}
+
+// VersionProblem returns the problem of a process, and reports whether it has one: a version below version.Floor.
+func VersionProblem(service, addr, reported string) (_ Problem, tooOld bool) {
+	if !version.IsBelowFloor(reported) {
+		return Problem{}, false
+	}
+	return Problem{
+		Code: "VERSION_TOO_OLD", Address: addr,
+		Reason: fmt.Sprintf("the %s at %s is older than %s (its version is %.80q)",
+			service, addr, version.Floor, reported),
+		Remedy: fmt.Sprintf("upgrade it to version %s first, with the manual of that version", version.Floor),
+	}, true
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -35,6 +36,7 @@ func (a *app) clusterStatus(ctx context.Context, api *adminAPI) error {
 	if err != nil {
 		return err
 	}
+	addVersionFindings(resp.GetStatus())
 	if err := a.showCluster(a.out, resp.GetStatus()); err != nil || isHealthy(resp.GetStatus()) {
 		return err
 	}
@@ -45,6 +47,42 @@ func (a *app) clusterStatus(ctx context.Context, api *adminAPI) error {
 		return nil
 	}
 	return errReported
+}
+
+// addVersionFindings adds a finding for each process below version.Floor, unless the status has it already. The proxy
+// that has judged the cluster may be too old to check the versions itself.
+func addVersionFindings(s *adminv1.ClusterStatus) {
+	examine := func(service, broker, addr, reported string) {
+		p, tooOld := admin.VersionProblem(service, addr, reported)
+		isSame := func(f *adminv1.ClusterFinding) bool {
+			return f.GetCode() == p.Code && f.GetSubject().GetAddress() == addr
+		}
+		if !tooOld || slices.ContainsFunc(s.GetFindings(), isSame) {
+			return
+		}
+		s.Verdict = adminv1.Verdict_VERDICT_UNHEALTHY
+		s.Findings = append(s.Findings, &adminv1.ClusterFinding{
+			Code: p.Code, Subject: &adminv1.ClusterFinding_Subject{Broker: broker, Address: addr},
+			Summary: "A process is too old: " + p.Reason + ".", Observation: p.Reason, Remedy: p.Remedy,
+		})
+	}
+	for _, b := range s.GetBrokers() {
+		for _, n := range b.GetStorages() {
+			if n.GetReport() != nil {
+				examine("storage", b.GetName(), n.GetAddress(), n.GetReport().GetVersion())
+			}
+		}
+		for _, n := range b.GetConfigSyncs() {
+			if n.GetReport() != nil {
+				examine("config sync node", b.GetName(), n.GetAddress(), n.GetReport().GetVersion())
+			}
+		}
+	}
+	for _, p := range s.GetProxies() {
+		if p.GetUp() && p.GetReport() != nil {
+			examine("proxy", "", p.GetAddress(), p.GetReport().GetVersion())
+		}
+	}
 }
 
 func isHealthy(s *adminv1.ClusterStatus) bool {
@@ -91,6 +129,7 @@ func (a *app) showWatch(ctx context.Context, api *adminAPI, every time.Duration,
 		if err != nil {
 			return errWatchBroken
 		}
+		addVersionFindings(resp.GetStatus())
 		var picture bytes.Buffer
 		err = a.showCluster(&picture, resp.GetStatus())
 		if err := cmp.Or(err, a.drawAll(picture.Bytes(), isTerminal(a.out) && !a.json(), every)); err != nil || onlyFirst {
