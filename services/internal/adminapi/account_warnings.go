@@ -47,6 +47,15 @@ func ruleOf(r *config.Rule) rights.Rule {
 	return rule
 }
 
+// SuperWarning returns the warning that no revocation limits an account, or nil if the account is not Super.
+func SuperWarning(name string, account *config.Account) []*adminv1.Warning {
+	if !account.GetSuper() {
+		return nil
+	}
+	return warning(WarnStillAllowed, "name",
+		"the account %s is Super, and may do everything whatever its rules say", name)
+}
+
 // revocationWarnings applies an accepted revocation to the account as it was before, which is nil if it is not known.
 // That copy may be a moment old, so the node's answer `changed` overrules it.
 func revocationWarnings(name string, before *config.Account, rules []*config.Rule, changed bool) (all warnings) {
@@ -56,9 +65,7 @@ func revocationWarnings(name string, before *config.Account, rules []*config.Rul
 		denied[i] = account.CheckRevoke(r.Default, r.Resource, r.Actions) != nil
 		had[i] = account.Revoke(r.Default, r.Resource, r.Actions)
 	}
-	if before.GetSuper() {
-		all = warning(WarnStillAllowed, "name", "the account %s is Super, and may do everything whatever its rules say", name)
-	}
+	all = SuperWarning(name, before)
 	identity, hadAny := rights.IdentityOf(account), slices.Contains(had, true)
 	for i, r := range revoked {
 		field := fmt.Sprintf("rules[%d]", i)

@@ -108,6 +108,7 @@ var linesWithoutNodes = []struct {
 	{"rights revoke shop --resource Topic:wages", exitFailed, "--lift-denial"},
 	{"rights revoke shop --all", exitOK, "Revoked all rules"},
 	{"rights revoke shop --all", exitOK, "nothing was revoked"},
+	{"rights revoke admin --all", exitOK, "admin is Super"},
 	{"rights list shop", exitOK, "There are no rules"},
 	{"rights keygen $DIR/key", exitOK, "Wrote"},
 	{"account delete shop --yes", exitOK, "Deleted"},

@@ -187,6 +187,7 @@ func (a *app) revoke(ctx context.Context, req *adminv1.RevokeRightsRequest, did 
 		if len(req.GetRules()) == 0 {
 			found, err := api.GetAccount(ctx, &adminv1.GetAccountRequest{Name: req.GetName()})
 			if req.Rules, req.LiftDenials = found.GetAccount().GetRules(), true; len(req.GetRules()) == 0 {
+				resp.Warnings = adminapi.SuperWarning(req.GetName(), found.GetAccount())
 				return resp, err
 			}
 		}
