@@ -51,6 +51,10 @@ var errDuration = errors.New("write a time with its unit, such as 500ms, 3s, 5m,
 // withDays matches the sign, the days and the rest of a duration.
 var withDays = regexp.MustCompile(`^([-+]?)([\d.]+)d(.*)$`)
 
+// twoNumbers matches a number without its unit before another one, as in "1 30m". In "1 500ms" the space only groups
+// the digits.
+var twoNumbers = regexp.MustCompile(`\d +(\d{1,2}|\d{4,})\D`)
+
 // ParseDuration reads what time.ParseDuration does, with days of 24 hours in front and with spaces, such as 1d 12h.
 // Its error says what to write.
 func ParseDuration(text string) (time.Duration, error) {
@@ -65,7 +69,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	more, restErr := time.ParseDuration(sign + rest)
 	sum := big.NewInt(int64(hourPerDay))
 	sum.Mul(sum, big.NewInt(24)).Add(sum, big.NewInt(int64(more)))
-	if daysErr != nil || restErr != nil || !sum.IsInt64() {
+	if daysErr != nil || restErr != nil || !sum.IsInt64() || twoNumbers.MatchString(text) {
 		return 0, errDuration
 	}
 	return time.Duration(sum.Int64()), nil

@@ -43,13 +43,14 @@ func TestDurations(t *testing.T) {
 		"0": 0, "500ms": 500 * time.Millisecond, "1.5h": 90 * time.Minute, "1h 30m": 90 * time.Minute, "3d": 3 * day,
 		"1d12h": 36 * time.Hour, "1 d 12 h": 36 * time.Hour, "1.5d": 36 * time.Hour, "-1d12h": -36 * time.Hour,
 		"+1d": day, "1d-1h": 23 * time.Hour, "106751d": 106751 * day, "-2562047h47m16.854775808s": math.MinInt64,
+		"1 500ms": 1500 * time.Millisecond,
 	} {
 		if got, err := ParseDuration(text); err != nil || got != want {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{
-		"", "5", "d", "1,5h", "1,5d", "1d12", "12h1d", "1d1d", "1M", "106752d", "106751d24h",
+		"", "5", "d", "1,5h", "1,5d", "1d12", "12h1d", "1d1d", "1M", "106752d", "106751d24h", "1 2h", "1 30m",
 	} {
 		if got, err := ParseDuration(text); err == nil || !strings.Contains(err.Error(), "with its unit") {
 			t.Errorf("%q: %v, %v", text, got, err)
