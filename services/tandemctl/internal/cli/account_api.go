@@ -64,8 +64,8 @@ func (a *app) changeSecret(ctx context.Context, change accountChange, account, s
 // withAccounts calls f with the account that args name, or with all.
 func (a *app) withAccounts(ctx context.Context, args []string, f func([]*config.Account) error) error {
 	return a.withAccountAPI(ctx, func(api accountAPI) error {
-		if len(args) > 0 {
-			resp, err := api.GetAccount(ctx, &adminv1.GetAccountRequest{Name: args[0]})
+		if name := cmp.Or(args...); name != "" {
+			resp, err := api.GetAccount(ctx, &adminv1.GetAccountRequest{Name: name})
 			if err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -78,7 +79,7 @@ func (n *rightsNode) ListAccounts(
 	_ context.Context, req *configsyncv1.ListAccountsRequest,
 ) (*configsyncv1.ListAccountsResponse, error) {
 	denial := &config.Rule{Resource: "Topic:t", Actions: []string{"Pub"}, Deny: true}
-	account := &config.Account{Name: req.GetName(), Rules: []*config.Rule{denial}}
+	account := &config.Account{Name: cmp.Or(req.GetName(), "a"), Rules: []*config.Rule{denial}}
 	return &configsyncv1.ListAccountsResponse{Accounts: []*config.Account{account}}, nil
 }
 
@@ -203,6 +204,15 @@ func TestARepeatedChangeIsNotReportedAsNeedless(t *testing.T) {
 		if r, _ := n.ctl("", "account delete a -y"); r.code != exitOK || r.out != want {
 			t.Errorf("after %d tries that were not confirmed: %+v", tries, r)
 		}
+	}
+}
+
+func TestAnEmptyNameListsAllAccounts(t *testing.T) {
+	var out strings.Builder
+	a := &app{out: &out, errOut: &out, env: func(string) string { return "" }}
+	code := a.run(t.Context(), []string{"rights", "list", "", "--addr", startRightsNode(t).addr})
+	if code != exitOK || !strings.Contains(out.String(), "Topic:t") {
+		t.Errorf("it exits with %d, and prints %s", code, &out)
 	}
 }
 
