@@ -30,7 +30,7 @@ func TestAProcessBelowTheFloorFailsAStatusThatTheProxyCallsHealthy(t *testing.T)
 			},
 		}
 		addVersionFindings(s)
-		addVersionFindings(s) // Now the status has the findings, like that of a new proxy.
+		addVersionFindings(s) // Now the status has the findings, as if a new proxy had made it.
 		var got []string
 		for _, f := range s.GetFindings() {
 			if f.GetCode() == "VERSION_TOO_OLD" {
