@@ -12,9 +12,7 @@ import (
 
 const spoiled = 0xDB // fills memory whose mapping was closed
 
-var (
-	errMappedSmaller = errors.New("the file is mapped already and has grown since; memfs cannot extend that")
-)
+var errMappedSmaller = errors.New("the file is mapped already and has grown since; memfs cannot extend that")
 
 // handle is an open file.
 type handle struct {
