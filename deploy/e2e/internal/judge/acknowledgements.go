@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -11,12 +12,17 @@ func (d *Delivery) record() *seenRecord {
 		return d.message.onlyCopy()
 	}
 	isNamed := func(p Place) bool { return p.Offset == d.handout.Offset }
+	var inOtherQueue *seenRecord
 	for _, r := range d.message.records {
-		if r.Stored.Equal(d.handout.Stored) && slices.ContainsFunc(r.Places, isNamed) {
+		switch at := slices.IndexFunc(r.Places, isNamed); {
+		case at < 0 || !r.Stored.Equal(d.handout.Stored):
+		case r.Places[at].ID == d.handout.QueueID:
 			return r
+		default: // A lite topic has no queue id.
+			inOtherQueue = cmp.Or(inOtherQueue, r)
 		}
 	}
-	return nil
+	return inOtherQueue
 }
 
 // undoneAck judges the repeats of each copy of a message, from the first acknowledgement of that copy on.

@@ -15,9 +15,11 @@ type Handout struct {
 	Call int64
 	// Until is when the invisible time of a simple consumer ends at the earliest. It is zero for other consumers.
 	Until time.Time
-	// Offset, in its queue or lite topic, and Stored identify the copy of the message.
-	Offset int64
-	Stored time.Time
+	// Offset, in its queue or lite topic, and Stored identify the copy of the message. QueueID decides between copies
+	// for which both are equal, as after a producer's quick retry in another queue.
+	Offset  int64
+	Stored  time.Time
+	QueueID int32
 }
 
 // Delivery is what a member does with a message that it has received. The history's lock guards its fields.

@@ -255,6 +255,29 @@ func TestAnAcknowledgementBelongsToItsCopy(t *testing.T) {
 	tell(t, "", map[string]func(story){"the other copy": comesAgain(1)})
 }
 
+func TestCopiesOfOneMillisecondDifferByTheirQueue(t *testing.T) {
+	comesFrom := func(second int32) func(story) {
+		return func(s story) {
+			s.send(m)
+			first := s.logsOf(broker).ends["a"].Record
+			retried := first
+			retried.Offset, retried.Sum, retried.Places = 1, 1, []Place{{Queue: Queue{m.Topic, 1}}}
+			s.Try(m)
+			s.SeeLog(broker, "a", 0, []Record{first, retried})
+			s.Copies[m.ID] = append(s.Copies[m.ID], broker)
+			for _, queue := range []int32{0, second} {
+				d := s.Receive(Handout{ID: m.ID, QueueID: queue, Stored: s.began})
+				d.Begin()
+				d.End(false)
+				d.Acked()
+				s.pass(10, complete)
+			}
+		}
+	}
+	tell(t, AckUndone, map[string]func(story){"the same queue": comesFrom(0)})
+	tell(t, "", map[string]func(story){"the other queue": comesFrom(1)})
+}
+
 func TestTables(t *testing.T) {
 	topic := Entry{broker, "topic"}
 	undone := func(exists bool, seconds int, states ...State) func(story) {

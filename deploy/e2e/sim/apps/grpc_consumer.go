@@ -88,7 +88,7 @@ func (c grpcConsumer) noteBatch(b batch) (all []leased) {
 	for _, m := range b.messages {
 		sys := m.GetSystemProperties()
 		h := judge.Handout{ID: IDOf(m.GetBody()), Attempt: int(sys.GetDeliveryAttempt()), Asked: b.asked, Call: b.call}
-		h.Offset, h.Stored = sys.GetQueueOffset(), sys.GetStoreTimestamp().AsTime()
+		h.QueueID, h.Offset, h.Stored = sys.GetQueueId(), sys.GetQueueOffset(), sys.GetStoreTimestamp().AsTime()
 		if !b.request.GetAutoRenew() {
 			h.Until = b.asked.Add(b.request.GetInvisibleDuration().AsDuration())
 		}
