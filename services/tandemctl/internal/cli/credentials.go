@@ -23,15 +23,19 @@ const (
 	keyFileVar = "TANDEMCTL_KEY_FILE"
 )
 
+// installedKeyFile is where the installation guides put the cluster key.
+const installedKeyFile = "/etc/tandem/cluster.key"
+
 // callsNoCluster annotates a command that needs no credentials, so that wrong ones do not stop it.
 var callsNoCluster = map[string]string{"credentials": "none"}
 
 func (a *app) credentialsFlag(root *cobra.Command) {
 	root.PersistentFlags().StringVar(&a.keyFile, "key-file", "", "act as root with the cluster key in this `file` (env "+
-		keyFileVar+"); for an account, set "+accountVar+" and "+secretVar)
+		keyFileVar+", default "+installedKeyFile+" if you may read it); for an account, set "+accountVar+" and "+secretVar)
 }
 
-// identify chooses the credentials: --key-file, else the account of the environment, else its key file.
+// identify chooses the credentials: --key-file, else the account of the environment, else its key file, else the
+// key of this machine if the user may read it.
 func (a *app) identify(cmd *cobra.Command) error {
 	// An environment file with Windows line ends leaves a carriage return.
 	account, secret := strings.TrimSpace(a.env(accountVar)), strings.TrimRight(a.env(secretVar), "\r\n")
@@ -47,12 +51,22 @@ func (a *app) identify(cmd *cobra.Command) error {
 		}
 		a.credentials = authz.Account(account, secret)
 	case keyFile != "":
-		keys, err := authz.ReadKeys(keyFile)
-		if e := errdefs.As(err); e != nil {
-			return wrapUsage(e.WithField("the key file " + keyFile))
+		return a.actAsRoot(keyFile)
+	case a.machineKeyFile != "":
+		err := a.actAsRoot(a.machineKeyFile)
+		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+			return err
 		}
-		a.credentials = authz.Root(keys)
 	}
+	return nil
+}
+
+func (a *app) actAsRoot(keyFile string) error {
+	keys, err := authz.ReadKeys(keyFile)
+	if e := errdefs.As(err); e != nil {
+		return wrapUsage(e.WithField("the key file " + keyFile))
+	}
+	a.credentials = authz.Root(keys)
 	return nil
 }
 

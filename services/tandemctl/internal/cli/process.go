@@ -20,7 +20,7 @@ func Main(version string) int {
 	defer cancel()
 	a := &app{
 		in: os.Stdin, out: os.Stdout, errOut: os.Stderr, env: os.Getenv,
-		hurry: make(chan struct{}), self: os.Args[0], version: version, usualPorts: true,
+		hurry: make(chan struct{}), self: os.Args[0], version: version, usualPorts: true, machineKeyFile: installedKeyFile,
 	}
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

@@ -37,6 +37,7 @@ type rightsNode struct {
 	t       *testing.T
 	addr    string
 	env     map[string]string
+	keyFile string // of the machine
 	mu      sync.Mutex
 	last    *configsyncv1.ChangeRightsRequest
 	token   string
@@ -115,7 +116,7 @@ func (n *rightsNode) ctl(stdin, line string) (result, *config.RightsChange) {
 	out, errOut := newSyncBuffer(), newSyncBuffer()
 	a := &app{
 		in: strings.NewReader(stdin), out: out, errOut: errOut,
-		env: func(name string) string { return n.env[name] },
+		env: func(name string) string { return n.env[name] }, machineKeyFile: n.keyFile,
 	}
 	code := a.run(n.t.Context(), append(strings.Fields(line), "--addr", n.addr))
 	n.mu.Lock()
@@ -243,6 +244,41 @@ func TestCredentials(t *testing.T) {
 	if r, _ := n.ctl("", "account enable a"); r.code != exitUsage {
 		t.Errorf("without a secret: %+v", r)
 	}
+}
+
+func TestTheMachinesKeyIsTheLastResort(t *testing.T) {
+	n, other := startRightsNode(t), filepath.Join(t.TempDir(), "other.key")
+	n.keyFile = filepath.Join(t.TempDir(), "cluster.key")
+	sends := func(want string) {
+		t.Helper()
+		r, _ := n.ctl("", "account enable a")
+		if r.code != exitOK || strings.TrimPrefix(n.token, grpcx.BearerPrefix) != want {
+			t.Errorf("%v: it sends %q: %+v", n.env, n.token, r)
+		}
+	}
+	keygen := func(file string) (token string) {
+		n.ctl("", "rights keygen "+file)
+		keys, err := authz.ReadKeys(file)
+		testkit.Must(t, err)
+		return keys.RootToken()
+	}
+	sends("")
+	sends(keygen(n.keyFile))
+	if os.Geteuid() > 0 { // Root may read every file.
+		testkit.Must(t, os.Chmod(n.keyFile, 0o200))
+		sends("")
+		testkit.Must(t, os.Chmod(n.keyFile, 0o600))
+	}
+
+	testkit.Must(t, os.WriteFile(n.keyFile, []byte("damaged\n"), 0o600))
+	if r, _ := n.ctl("", "account enable a"); r.code != exitUsage || !strings.Contains(r.err, n.keyFile) {
+		t.Errorf("with a damaged key file: %+v", r)
+	}
+	token := keygen(other)
+	n.env[keyFileVar] = other
+	sends(token)
+	n.env = map[string]string{accountVar: "alice", secretVar: "secret"}
+	sends(rights.Token("alice", "secret"))
 }
 
 func TestImportOfAPlainACL(t *testing.T) {

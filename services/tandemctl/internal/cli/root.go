@@ -38,6 +38,8 @@ type app struct {
 	usualPorts  bool             // a playground may take the default ports of the services
 	network     *network.Network // If it is nil, the system makes the connections.
 	args        []string         // the command line
+	// machineKeyFile may have the cluster key, for a user who gives no credentials. If it is empty, there is none.
+	machineKeyFile string
 
 	addr []string
 	// ledgerAddr is --addr of the ledger's commands.
