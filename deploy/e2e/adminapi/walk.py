@@ -139,6 +139,8 @@ def accounts(api: API) -> None:
     api.RevokeRights(name="team", rules=rules)
     with refused("ACCESS_DENIED"):
         team.GetTopic(name="orders")
+    grant = "tandemctl rights grant team --action Get --resource Topic:orders"
+    eventually(lambda: grant in api.ListDenials().commands, True)
     api.UpdateAccount(account={"name": "team", "quota": {"send_messages": 5}}, update_mask={"paths": ["quota"]})
     equal(api.GetAccount(name="team").account.quota.send_messages, 5)
     api.RotateSecret(name="team", secret="second secret", overlap={"seconds": 0})

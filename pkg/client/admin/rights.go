@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -49,6 +50,14 @@ func listProcesses(ctx context.Context, brokers []*Broker, withDenials bool) []*
 		}
 	}
 	return fillLists(ctx, lists, withDenials)
+}
+
+// forOneRound leaves most of the caller's time to the later rounds of questions, whatever a silent process does.
+func forOneRound(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithTimeout(ctx, time.Until(deadline)/3)
+	}
+	return ctx, func() {}
 }
 
 func fillLists(ctx context.Context, lists []*processList, withDenials bool) []*processList {
@@ -157,8 +166,12 @@ func isHome(lists []*processList) (bool, error) {
 // and the further addresses that are not among those. It needs a Super account, and fails only where that is missing.
 func (c *Cluster) RightsStatus(ctx context.Context, further []string, withDenials bool) (*RightsStatus, error) {
 	s := &RightsStatus{}
-	lists := listProcesses(ctx, c.Brokers(), withDenials)
-	lists = append(lists, fillLists(ctx, unlistedFollowers(c.Brokers(), lists), withDenials)...)
+	first, cancelFirst := forOneRound(ctx)
+	defer cancelFirst()
+	lists := listProcesses(first, c.Brokers(), withDenials)
+	second, cancelSecond := forOneRound(ctx)
+	defer cancelSecond()
+	lists = append(lists, fillLists(second, unlistedFollowers(c.Brokers(), lists), withDenials)...)
 	for _, l := range lists {
 		switch errdefs.ReasonOf(l.err) {
 		case "ACCESS_DENIED", "BAD_CREDENTIALS", "NO_CREDENTIALS": // another cluster key is a problem of one node
@@ -243,6 +256,8 @@ func (c *Cluster) askOthers(
 	if err != nil {
 		return err
 	}
+	ctx, cancel := forOneRound(ctx)
+	defer cancel()
 	errs := make([]error, len(others))
 	var all sync.WaitGroup
 	for i, p := range others {

@@ -24,8 +24,8 @@ import (
 // them.
 type Conn struct{ grpc.ClientConnInterface }
 
-// InProcess serves the API for a cluster over a pipe, until stop is called.
-func InProcess(c *admin.Cluster) (_ Conn, stop func(), _ error) {
+// InProcess serves the API for a cluster over a pipe, until stop is called. ListDenials also asks the other servers.
+func InProcess(c *admin.Cluster, otherServers ...string) (_ Conn, stop func(), _ error) {
 	pipe := bufconn.Listen(64 << 10)
 	conn, err := grpc.NewClient("passthrough:///admin", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return pipe.DialContext(ctx) }),
@@ -34,7 +34,8 @@ func InProcess(c *admin.Cluster) (_ Conn, stop func(), _ error) {
 		return Conn{}, nil, err
 	}
 	server, served := grpc.NewServer(grpc.WaitForHandlers(true)), make(chan error, 1)
-	(&Server{Cluster: func(context.Context) (*admin.Cluster, error) { return c, nil }}).Register(server)
+	cluster := func(context.Context) (*admin.Cluster, error) { return c, nil }
+	(&Server{Cluster: cluster, otherServers: otherServers}).Register(server)
 	go func() { served <- server.Serve(pipe) }()
 	return Conn{conn}, func() {
 		_ = conn.Close() // A pipe has nothing to flush.

@@ -29,6 +29,10 @@ type Server struct {
 	Admit func(ctx context.Context, stream bool) (context.Context, func(), error)
 	// AwaitAccounts waits until this process checks its callers by a version of the accounts. It may be nil.
 	AwaitAccounts func(context.Context, rights.Version)
+
+	// otherServers are asked for their denials too. No request can name them, because a proxy would send them its own
+	// credentials.
+	otherServers []string
 }
 
 // Register adds all services to a gRPC server.

@@ -49,7 +49,7 @@ var plausibleRequests = map[string]string{
 	"RotateSecret": `name:"$" secret:"another secret"`, "DeleteAccount": `name:"$"`,
 	"GrantRights":  `name:"$" rules{resource:"*" actions:"All"}`,
 	"RevokeRights": `name:"$" rules{resource:"Topic:$" actions:"All"}`,
-	"ExplainRight": `name:"$" action:"Pub" resource:"Topic:$"`,
+	"ExplainRight": `name:"$" action:"Pub" resource:"Topic:$"`, "ListDenials": "",
 }
 
 func isAdminChange(method string) bool {

@@ -7,7 +7,7 @@
 package adminv1
 
 import (
-	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	v11 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	v1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
@@ -1164,11 +1164,137 @@ func (x *ExplainRightResponse) GetRemedy() string {
 	return ""
 }
 
+type ListDenialsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Asks only the nodes of this broker group, and the proxies. If it is empty, all broker groups are asked.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// Lists only the denials that last occurred within this time. Zero lists all.
+	MaxAge        *durationpb.Duration `protobuf:"bytes,2,opt,name=max_age,json=maxAge,proto3" json:"max_age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDenialsRequest) Reset() {
+	*x = ListDenialsRequest{}
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDenialsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDenialsRequest) ProtoMessage() {}
+
+func (x *ListDenialsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDenialsRequest.ProtoReflect.Descriptor instead.
+func (*ListDenialsRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ListDenialsRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *ListDenialsRequest) GetMaxAge() *durationpb.Duration {
+	if x != nil {
+		return x.MaxAge
+	}
+	return nil
+}
+
+type ListDenialsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The denials, the latest first. Those with the same cause and the same caller's host are added up.
+	Denials []*v11.Denial `protobuf:"bytes,1,rep,name=denials,proto3" json:"denials,omitempty"`
+	// The number of older denials that do not fit into the answer.
+	OmittedDenials int32 `protobuf:"varint,2,opt,name=omitted_denials,json=omittedDenials,proto3" json:"omitted_denials,omitempty"`
+	// The tandemctl commands that would allow the listed calls, in the order in which to run them.
+	Commands []string `protobuf:"bytes,3,rep,name=commands,proto3" json:"commands,omitempty"`
+	// The problems that the processes have with accounts. Unless all are notices, the list may be incomplete.
+	Findings      []*ClusterFinding `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDenialsResponse) Reset() {
+	*x = ListDenialsResponse{}
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDenialsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDenialsResponse) ProtoMessage() {}
+
+func (x *ListDenialsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDenialsResponse.ProtoReflect.Descriptor instead.
+func (*ListDenialsResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ListDenialsResponse) GetDenials() []*v11.Denial {
+	if x != nil {
+		return x.Denials
+	}
+	return nil
+}
+
+func (x *ListDenialsResponse) GetOmittedDenials() int32 {
+	if x != nil {
+		return x.OmittedDenials
+	}
+	return 0
+}
+
+func (x *ListDenialsResponse) GetCommands() []string {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
+func (x *ListDenialsResponse) GetFindings() []*ClusterFinding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 var File_tandem_admin_v1_account_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\n" +
-	"%tandem/admin/v1/account_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a)tandem/configsync/v1/rights_service.proto\"\x0f\n" +
+	"%tandem/admin/v1/account_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a$tandem/admin/v1/cluster_status.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a)tandem/configsync/v1/rights_service.proto\"\x0f\n" +
 	"\rWhoAmIRequest\"I\n" +
 	"\x0eWhoAmIResponse\x127\n" +
 	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\"\xc4\x01\n" +
@@ -1236,7 +1362,15 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\x04rule\x18\x02 \x01(\v2\x1a.tandem.configsync.v1.RuleR\x04rule\x12 \n" +
 	"\vexplanation\x18\x03 \x01(\tR\vexplanation\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x16\n" +
-	"\x06remedy\x18\x05 \x01(\tR\x06remedy2\x90\t\n" +
+	"\x06remedy\x18\x05 \x01(\tR\x06remedy\"l\n" +
+	"\x12ListDenialsRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x128\n" +
+	"\amax_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x01R\x06maxAge\"\xca\x01\n" +
+	"\x13ListDenialsResponse\x121\n" +
+	"\adenials\x18\x01 \x03(\v2\x17.tandem.authz.v1.DenialR\adenials\x12'\n" +
+	"\x0fomitted_denials\x18\x02 \x01(\x05R\x0eomittedDenials\x12\x1a\n" +
+	"\bcommands\x18\x03 \x03(\tR\bcommands\x12;\n" +
+	"\bfindings\x18\x04 \x03(\v2\x1f.tandem.admin.v1.ClusterFindingR\bfindings2\xfd\t\n" +
 	"\x0eAccountService\x12^\n" +
 	"\x06WhoAmI\x12\x1e.tandem.admin.v1.WhoAmIRequest\x1a\x1f.tandem.admin.v1.WhoAmIResponse\"\x13\x92\xf5\x18\x0faccount; strict\x12q\n" +
 	"\rCreateAccount\x12%.tandem.admin.v1.CreateAccountRequest\x1a&.tandem.admin.v1.CreateAccountResponse\"\x11\x92\xf5\x18\rsuper; strict\x12h\n" +
@@ -1248,7 +1382,8 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\rDeleteAccount\x12%.tandem.admin.v1.DeleteAccountRequest\x1a&.tandem.admin.v1.DeleteAccountResponse\"\x11\x92\xf5\x18\rsuper; strict\x12k\n" +
 	"\vGrantRights\x12#.tandem.admin.v1.GrantRightsRequest\x1a$.tandem.admin.v1.GrantRightsResponse\"\x11\x92\xf5\x18\rsuper; strict\x12n\n" +
 	"\fRevokeRights\x12$.tandem.admin.v1.RevokeRightsRequest\x1a%.tandem.admin.v1.RevokeRightsResponse\"\x11\x92\xf5\x18\rsuper; strict\x12\x9d\x01\n" +
-	"\fExplainRight\x12$.tandem.admin.v1.ExplainRightRequest\x1a%.tandem.admin.v1.ExplainRightResponse\"@\x92\xf5\x18<account; strict; handler: Super to ask about another accountB9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
+	"\fExplainRight\x12$.tandem.admin.v1.ExplainRightRequest\x1a%.tandem.admin.v1.ExplainRightResponse\"@\x92\xf5\x18<account; strict; handler: Super to ask about another account\x12k\n" +
+	"\vListDenials\x12#.tandem.admin.v1.ListDenialsRequest\x1a$.tandem.admin.v1.ListDenialsResponse\"\x11\x92\xf5\x18\rsuper; strictB9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_tandem_admin_v1_account_service_proto_rawDescOnce sync.Once
@@ -1262,7 +1397,7 @@ func file_tandem_admin_v1_account_service_proto_rawDescGZIP() []byte {
 	return file_tandem_admin_v1_account_service_proto_rawDescData
 }
 
-var file_tandem_admin_v1_account_service_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_tandem_admin_v1_account_service_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_tandem_admin_v1_account_service_proto_goTypes = []any{
 	(*WhoAmIRequest)(nil),         // 0: tandem.admin.v1.WhoAmIRequest
 	(*WhoAmIResponse)(nil),        // 1: tandem.admin.v1.WhoAmIResponse
@@ -1284,51 +1419,60 @@ var file_tandem_admin_v1_account_service_proto_goTypes = []any{
 	(*RevokeRightsResponse)(nil),  // 17: tandem.admin.v1.RevokeRightsResponse
 	(*ExplainRightRequest)(nil),   // 18: tandem.admin.v1.ExplainRightRequest
 	(*ExplainRightResponse)(nil),  // 19: tandem.admin.v1.ExplainRightResponse
-	(*v1.Account)(nil),            // 20: tandem.configsync.v1.Account
-	(*fieldmaskpb.FieldMask)(nil), // 21: google.protobuf.FieldMask
-	(*Warning)(nil),               // 22: tandem.admin.v1.Warning
-	(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
-	(*v1.Rule)(nil),               // 24: tandem.configsync.v1.Rule
+	(*ListDenialsRequest)(nil),    // 20: tandem.admin.v1.ListDenialsRequest
+	(*ListDenialsResponse)(nil),   // 21: tandem.admin.v1.ListDenialsResponse
+	(*v1.Account)(nil),            // 22: tandem.configsync.v1.Account
+	(*fieldmaskpb.FieldMask)(nil), // 23: google.protobuf.FieldMask
+	(*Warning)(nil),               // 24: tandem.admin.v1.Warning
+	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
+	(*v1.Rule)(nil),               // 26: tandem.configsync.v1.Rule
+	(*v11.Denial)(nil),            // 27: tandem.authz.v1.Denial
+	(*ClusterFinding)(nil),        // 28: tandem.admin.v1.ClusterFinding
 }
 var file_tandem_admin_v1_account_service_proto_depIdxs = []int32{
-	20, // 0: tandem.admin.v1.WhoAmIResponse.account:type_name -> tandem.configsync.v1.Account
-	20, // 1: tandem.admin.v1.CreateAccountRequest.account:type_name -> tandem.configsync.v1.Account
-	20, // 2: tandem.admin.v1.GetAccountResponse.account:type_name -> tandem.configsync.v1.Account
-	20, // 3: tandem.admin.v1.ListAccountsResponse.accounts:type_name -> tandem.configsync.v1.Account
-	20, // 4: tandem.admin.v1.UpdateAccountRequest.account:type_name -> tandem.configsync.v1.Account
-	21, // 5: tandem.admin.v1.UpdateAccountRequest.update_mask:type_name -> google.protobuf.FieldMask
-	22, // 6: tandem.admin.v1.UpdateAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
-	23, // 7: tandem.admin.v1.RotateSecretRequest.overlap:type_name -> google.protobuf.Duration
-	22, // 8: tandem.admin.v1.DeleteAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
-	24, // 9: tandem.admin.v1.GrantRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
-	24, // 10: tandem.admin.v1.RevokeRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
-	22, // 11: tandem.admin.v1.RevokeRightsResponse.warnings:type_name -> tandem.admin.v1.Warning
-	24, // 12: tandem.admin.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
-	0,  // 13: tandem.admin.v1.AccountService.WhoAmI:input_type -> tandem.admin.v1.WhoAmIRequest
-	2,  // 14: tandem.admin.v1.AccountService.CreateAccount:input_type -> tandem.admin.v1.CreateAccountRequest
-	4,  // 15: tandem.admin.v1.AccountService.GetAccount:input_type -> tandem.admin.v1.GetAccountRequest
-	6,  // 16: tandem.admin.v1.AccountService.ListAccounts:input_type -> tandem.admin.v1.ListAccountsRequest
-	8,  // 17: tandem.admin.v1.AccountService.UpdateAccount:input_type -> tandem.admin.v1.UpdateAccountRequest
-	10, // 18: tandem.admin.v1.AccountService.RotateSecret:input_type -> tandem.admin.v1.RotateSecretRequest
-	12, // 19: tandem.admin.v1.AccountService.DeleteAccount:input_type -> tandem.admin.v1.DeleteAccountRequest
-	14, // 20: tandem.admin.v1.AccountService.GrantRights:input_type -> tandem.admin.v1.GrantRightsRequest
-	16, // 21: tandem.admin.v1.AccountService.RevokeRights:input_type -> tandem.admin.v1.RevokeRightsRequest
-	18, // 22: tandem.admin.v1.AccountService.ExplainRight:input_type -> tandem.admin.v1.ExplainRightRequest
-	1,  // 23: tandem.admin.v1.AccountService.WhoAmI:output_type -> tandem.admin.v1.WhoAmIResponse
-	3,  // 24: tandem.admin.v1.AccountService.CreateAccount:output_type -> tandem.admin.v1.CreateAccountResponse
-	5,  // 25: tandem.admin.v1.AccountService.GetAccount:output_type -> tandem.admin.v1.GetAccountResponse
-	7,  // 26: tandem.admin.v1.AccountService.ListAccounts:output_type -> tandem.admin.v1.ListAccountsResponse
-	9,  // 27: tandem.admin.v1.AccountService.UpdateAccount:output_type -> tandem.admin.v1.UpdateAccountResponse
-	11, // 28: tandem.admin.v1.AccountService.RotateSecret:output_type -> tandem.admin.v1.RotateSecretResponse
-	13, // 29: tandem.admin.v1.AccountService.DeleteAccount:output_type -> tandem.admin.v1.DeleteAccountResponse
-	15, // 30: tandem.admin.v1.AccountService.GrantRights:output_type -> tandem.admin.v1.GrantRightsResponse
-	17, // 31: tandem.admin.v1.AccountService.RevokeRights:output_type -> tandem.admin.v1.RevokeRightsResponse
-	19, // 32: tandem.admin.v1.AccountService.ExplainRight:output_type -> tandem.admin.v1.ExplainRightResponse
-	23, // [23:33] is the sub-list for method output_type
-	13, // [13:23] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	22, // 0: tandem.admin.v1.WhoAmIResponse.account:type_name -> tandem.configsync.v1.Account
+	22, // 1: tandem.admin.v1.CreateAccountRequest.account:type_name -> tandem.configsync.v1.Account
+	22, // 2: tandem.admin.v1.GetAccountResponse.account:type_name -> tandem.configsync.v1.Account
+	22, // 3: tandem.admin.v1.ListAccountsResponse.accounts:type_name -> tandem.configsync.v1.Account
+	22, // 4: tandem.admin.v1.UpdateAccountRequest.account:type_name -> tandem.configsync.v1.Account
+	23, // 5: tandem.admin.v1.UpdateAccountRequest.update_mask:type_name -> google.protobuf.FieldMask
+	24, // 6: tandem.admin.v1.UpdateAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
+	25, // 7: tandem.admin.v1.RotateSecretRequest.overlap:type_name -> google.protobuf.Duration
+	24, // 8: tandem.admin.v1.DeleteAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
+	26, // 9: tandem.admin.v1.GrantRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
+	26, // 10: tandem.admin.v1.RevokeRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
+	24, // 11: tandem.admin.v1.RevokeRightsResponse.warnings:type_name -> tandem.admin.v1.Warning
+	26, // 12: tandem.admin.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
+	25, // 13: tandem.admin.v1.ListDenialsRequest.max_age:type_name -> google.protobuf.Duration
+	27, // 14: tandem.admin.v1.ListDenialsResponse.denials:type_name -> tandem.authz.v1.Denial
+	28, // 15: tandem.admin.v1.ListDenialsResponse.findings:type_name -> tandem.admin.v1.ClusterFinding
+	0,  // 16: tandem.admin.v1.AccountService.WhoAmI:input_type -> tandem.admin.v1.WhoAmIRequest
+	2,  // 17: tandem.admin.v1.AccountService.CreateAccount:input_type -> tandem.admin.v1.CreateAccountRequest
+	4,  // 18: tandem.admin.v1.AccountService.GetAccount:input_type -> tandem.admin.v1.GetAccountRequest
+	6,  // 19: tandem.admin.v1.AccountService.ListAccounts:input_type -> tandem.admin.v1.ListAccountsRequest
+	8,  // 20: tandem.admin.v1.AccountService.UpdateAccount:input_type -> tandem.admin.v1.UpdateAccountRequest
+	10, // 21: tandem.admin.v1.AccountService.RotateSecret:input_type -> tandem.admin.v1.RotateSecretRequest
+	12, // 22: tandem.admin.v1.AccountService.DeleteAccount:input_type -> tandem.admin.v1.DeleteAccountRequest
+	14, // 23: tandem.admin.v1.AccountService.GrantRights:input_type -> tandem.admin.v1.GrantRightsRequest
+	16, // 24: tandem.admin.v1.AccountService.RevokeRights:input_type -> tandem.admin.v1.RevokeRightsRequest
+	18, // 25: tandem.admin.v1.AccountService.ExplainRight:input_type -> tandem.admin.v1.ExplainRightRequest
+	20, // 26: tandem.admin.v1.AccountService.ListDenials:input_type -> tandem.admin.v1.ListDenialsRequest
+	1,  // 27: tandem.admin.v1.AccountService.WhoAmI:output_type -> tandem.admin.v1.WhoAmIResponse
+	3,  // 28: tandem.admin.v1.AccountService.CreateAccount:output_type -> tandem.admin.v1.CreateAccountResponse
+	5,  // 29: tandem.admin.v1.AccountService.GetAccount:output_type -> tandem.admin.v1.GetAccountResponse
+	7,  // 30: tandem.admin.v1.AccountService.ListAccounts:output_type -> tandem.admin.v1.ListAccountsResponse
+	9,  // 31: tandem.admin.v1.AccountService.UpdateAccount:output_type -> tandem.admin.v1.UpdateAccountResponse
+	11, // 32: tandem.admin.v1.AccountService.RotateSecret:output_type -> tandem.admin.v1.RotateSecretResponse
+	13, // 33: tandem.admin.v1.AccountService.DeleteAccount:output_type -> tandem.admin.v1.DeleteAccountResponse
+	15, // 34: tandem.admin.v1.AccountService.GrantRights:output_type -> tandem.admin.v1.GrantRightsResponse
+	17, // 35: tandem.admin.v1.AccountService.RevokeRights:output_type -> tandem.admin.v1.RevokeRightsResponse
+	19, // 36: tandem.admin.v1.AccountService.ExplainRight:output_type -> tandem.admin.v1.ExplainRightResponse
+	21, // 37: tandem.admin.v1.AccountService.ListDenials:output_type -> tandem.admin.v1.ListDenialsResponse
+	27, // [27:38] is the sub-list for method output_type
+	16, // [16:27] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_account_service_proto_init() }
@@ -1336,6 +1480,7 @@ func file_tandem_admin_v1_account_service_proto_init() {
 	if File_tandem_admin_v1_account_service_proto != nil {
 		return
 	}
+	file_tandem_admin_v1_cluster_status_proto_init()
 	file_tandem_admin_v1_warning_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1343,7 +1488,7 @@ func file_tandem_admin_v1_account_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_admin_v1_account_service_proto_rawDesc), len(file_tandem_admin_v1_account_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -29,6 +29,7 @@ const (
 	AccountService_GrantRights_FullMethodName   = "/tandem.admin.v1.AccountService/GrantRights"
 	AccountService_RevokeRights_FullMethodName  = "/tandem.admin.v1.AccountService/RevokeRights"
 	AccountService_ExplainRight_FullMethodName  = "/tandem.admin.v1.AccountService/ExplainRight"
+	AccountService_ListDenials_FullMethodName   = "/tandem.admin.v1.AccountService/ListDenials"
 )
 
 // AccountServiceClient is the client API for AccountService service.
@@ -66,6 +67,9 @@ type AccountServiceClient interface {
 	RevokeRights(ctx context.Context, in *RevokeRightsRequest, opts ...grpc.CallOption) (*RevokeRightsResponse, error)
 	// ExplainRight says whether an account may do something, and by which rule. It fails with ACCOUNT_NOT_FOUND.
 	ExplainRight(ctx context.Context, in *ExplainRightRequest, opts ...grpc.CallOption) (*ExplainRightResponse, error)
+	// ListDenials returns the calls that the nodes and proxies have denied since they started, or would deny in the mode
+	// audit. It leaves out the calls that a later grant has allowed. A denial can take 2 seconds to appear.
+	ListDenials(ctx context.Context, in *ListDenialsRequest, opts ...grpc.CallOption) (*ListDenialsResponse, error)
 }
 
 type accountServiceClient struct {
@@ -176,6 +180,16 @@ func (c *accountServiceClient) ExplainRight(ctx context.Context, in *ExplainRigh
 	return out, nil
 }
 
+func (c *accountServiceClient) ListDenials(ctx context.Context, in *ListDenialsRequest, opts ...grpc.CallOption) (*ListDenialsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDenialsResponse)
+	err := c.cc.Invoke(ctx, AccountService_ListDenials_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AccountServiceServer is the server API for AccountService service.
 // All implementations must embed UnimplementedAccountServiceServer
 // for forward compatibility.
@@ -211,6 +225,9 @@ type AccountServiceServer interface {
 	RevokeRights(context.Context, *RevokeRightsRequest) (*RevokeRightsResponse, error)
 	// ExplainRight says whether an account may do something, and by which rule. It fails with ACCOUNT_NOT_FOUND.
 	ExplainRight(context.Context, *ExplainRightRequest) (*ExplainRightResponse, error)
+	// ListDenials returns the calls that the nodes and proxies have denied since they started, or would deny in the mode
+	// audit. It leaves out the calls that a later grant has allowed. A denial can take 2 seconds to appear.
+	ListDenials(context.Context, *ListDenialsRequest) (*ListDenialsResponse, error)
 	mustEmbedUnimplementedAccountServiceServer()
 }
 
@@ -250,6 +267,9 @@ func (UnimplementedAccountServiceServer) RevokeRights(context.Context, *RevokeRi
 }
 func (UnimplementedAccountServiceServer) ExplainRight(context.Context, *ExplainRightRequest) (*ExplainRightResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExplainRight not implemented")
+}
+func (UnimplementedAccountServiceServer) ListDenials(context.Context, *ListDenialsRequest) (*ListDenialsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDenials not implemented")
 }
 func (UnimplementedAccountServiceServer) mustEmbedUnimplementedAccountServiceServer() {}
 func (UnimplementedAccountServiceServer) testEmbeddedByValue()                        {}
@@ -452,6 +472,24 @@ func _AccountService_ExplainRight_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AccountService_ListDenials_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDenialsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccountServiceServer).ListDenials(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AccountService_ListDenials_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccountServiceServer).ListDenials(ctx, req.(*ListDenialsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AccountService_ServiceDesc is the grpc.ServiceDesc for AccountService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -498,6 +536,10 @@ var AccountService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ExplainRight",
 			Handler:    _AccountService_ExplainRight_Handler,
+		},
+		{
+			MethodName: "ListDenials",
+			Handler:    _AccountService_ListDenials_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

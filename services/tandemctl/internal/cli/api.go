@@ -97,8 +97,8 @@ func (a *app) awaitNames(ctx context.Context, addresses ...string) {
 }
 
 // withOwnAPI runs the service for a cluster in this process, and calls f with it.
-func withOwnAPI(c *admin.Cluster, f func(*adminAPI) error) error {
-	conn, stop, err := adminapi.InProcess(c)
+func withOwnAPI(c *admin.Cluster, f func(*adminAPI) error, otherServers ...string) error {
+	conn, stop, err := adminapi.InProcess(c, otherServers...)
 	if err != nil {
 		return err
 	}

@@ -110,6 +110,7 @@ var linesWithoutNodes = []struct {
 	{"rights revoke shop --all", exitOK, "nothing was revoked"},
 	{"rights revoke admin --all", exitOK, "admin is Super"},
 	{"rights list shop", exitOK, "There are no rules"},
+	{"rights denials", exitOK, "tandemctl rights grant team --action Get --resource Topic:wages"},
 	{"rights keygen $DIR/key", exitOK, "Wrote"},
 	{"account delete shop --yes", exitOK, "Deleted"},
 	{"get -t orders --key order-17", exitOK, "an order"},
@@ -164,7 +165,7 @@ var linesThatNeedNodes = []string{
 	"transaction commit --group shop $ID", "transaction rollback --group shop $ID",
 	"bench put", "bench get", "bench stream", "backup $DIR/other.tar", "archive give-up --dry-run",
 	"config status", "config status -w", "config diff $SYNC " + refusingAddr, "config export --dir $DIR/other",
-	"config import $DIR/tables --yes", "rights status", "rights denials", "rights export",
+	"config import $DIR/tables --yes", "rights status", "rights export",
 	"rights import $DIR/rights.json", "verify $NODE " + refusingAddr, "scrub $NODE",
 	"repair $NODE --dry-run --from " + refusingAddr,
 	"rollback list", "rollback show $NODE 4096-8192-3", "rollback replay $NODE 4096-8192-3 --dry-run",
@@ -266,6 +267,8 @@ func aTeamAtAWorkstation(s *stage, id string) {
 	desk.run(s, "account whoami", exitOK, "team Allow Sub Topic:orders")
 	desk.run(s, "get -t orders --id "+id, exitOK, "an order")
 	desk.run(s, "account list", exitFailed, "access is denied")
+	desk.run(s, "topic describe wages", exitFailed, "access is denied")
+	s.soon("rights denials --key-file "+s.groups[0].KeyFile(), "Topic:wages")
 	desk.env[secretVar] = "a mistyped secret"
 	for _, line := range []string{"status", "account whoami", "put -t orders hello"} {
 		desk.run(s, line, exitFailed, "the secret is wrong")

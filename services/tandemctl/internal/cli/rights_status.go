@@ -2,21 +2,18 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
 
-	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
-	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
 func alsoFlag(cmd *cobra.Command, to *[]string) {
@@ -91,21 +88,18 @@ func (a *app) denialsCommand() *cobra.Command {
 		Example: "  tandemctl rights denials\n  tandemctl rights denials --since 10m",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withEveryGroup(cmd.Context(), func(c *admin.Cluster) error {
-				s, err := c.RightsStatus(cmd.Context(), trimmed(also), true)
+			ctx, req := cmd.Context(), &adminv1.ListDenialsRequest{Broker: a.broker, MaxAge: durationpb.New(since)}
+			list := func(api *adminAPI) error {
+				resp, err := adminv1.NewAccountServiceClient(api).ListDenials(ctx, req)
 				if err != nil {
 					return wrapUsage(err)
 				}
-				if !slices.ContainsFunc(s.Processes,
-					func(p *config.ProcessRights) bool { return p.GetStatus().GetMode() != "off" }) {
-					return config.ErrRightsOff.WithMsg("rights are off in all processes")
-				}
-				all := sumDenials(s.Processes, since)
-				if r, err := c.Rights(cmd.Context()); err == nil { // else all are shown
-					all = slices.DeleteFunc(all, func(d *authzv1.Denial) bool { return grantedSince(cmd.Context(), r, d) })
-				}
-				return cmp.Or(a.printDenials(all), a.tellProblems(s))
-			})
+				return cmp.Or(a.printDenials(resp), a.tellProblems(problemsOfDenials(resp)))
+			}
+			if len(also) == 0 {
+				return a.withAPI(ctx, list)
+			}
+			return a.withEveryGroup(ctx, func(c *admin.Cluster) error { return withOwnAPI(c, list, trimmed(also)...) })
 		},
 	}
 	alsoFlag(cmd, &also)
@@ -114,67 +108,37 @@ func (a *app) denialsCommand() *cobra.Command {
 	return cmd
 }
 
-// sumDenials makes one row of those that have the same cause and caller's host.
-func sumDenials(processes []*config.ProcessRights, since time.Duration) (all []*authzv1.Denial) {
-	for _, p := range processes {
-		all = append(all, p.GetDenials()...)
+// problemsOfDenials returns why a list of denials may be incomplete.
+func problemsOfDenials(resp *adminv1.ListDenialsResponse) *admin.RightsStatus {
+	s := &admin.RightsStatus{}
+	for _, f := range resp.GetFindings() {
+		s.Problems = append(s.Problems, admin.Problem{
+			Address: f.GetSubject().GetAddress(), Reason: f.GetObservation(), Remedy: f.GetRemedy(), Notice: f.GetNotice(),
+		})
 	}
-	slices.SortStableFunc(all,
-		func(a, b *authzv1.Denial) int { return b.GetLastTime().AsTime().Compare(a.GetLastTime().AsTime()) })
-	rows := map[[5]string]*authzv1.Denial{}
-	return slices.DeleteFunc(all, func(d *authzv1.Denial) bool {
-		if since > 0 && time.Since(d.GetLastTime().AsTime()) > since {
-			return true
-		}
-		key := [5]string{d.GetAccount(), d.GetAction(), d.GetResource(), d.GetReason(), callerHost(d)}
-		row := rows[key]
-		if row == nil {
-			rows[key] = d
-			return false
-		}
-		row.Count += d.GetCount()
-		if d.GetFirstTime().AsTime().Before(row.GetFirstTime().AsTime()) {
-			row.FirstTime = d.GetFirstTime()
-		}
-		return true
-	})
+	if n := int(resp.GetOmittedDenials()); n > 0 {
+		s.Problems = append(s.Problems, admin.Problem{
+			Reason: "the list leaves out " + human.Plural(n, "older denial"),
+			Remedy: "grant what is intended, and run this command again",
+		})
+	}
+	return s
 }
 
-func callerHost(d *authzv1.Denial) string {
-	if from, err := netip.ParseAddrPort(d.GetAddress()); err == nil {
-		return from.Addr().String()
-	}
-	return ""
-}
-
-func grantedSince(ctx context.Context, r *config.Rights, d *authzv1.Denial) bool {
-	if _, err := rights.ParseActions(d.GetAction()); err != nil || d.GetReason() != rights.ErrDenied.Reason {
-		return false
-	}
-	resp, _ := r.Explain(ctx, &configsyncv1.ExplainRightRequest{ // after an error the row is shown
-		Account: d.GetAccount(), Action: d.GetAction(), Resource: d.GetResource(), SourceIp: callerHost(d),
-	})
-	return resp.GetAllowed()
-}
-
-func (a *app) printDenials(all []*authzv1.Denial) error {
+func (a *app) printDenials(resp *adminv1.ListDenialsResponse) error {
 	list := a.listing(a.out, "LAST", "COUNT", "ACCOUNT", "FROM", "REASON", "ACTION", "RESOURCE")
-	var grants []string
-	for _, d := range all {
-		list.add(d, human.Ago(time.Now(), d.GetLastTime().AsTime()), itoa(d.GetCount()), cell(d.GetAccount()),
-			orDash(callerHost(d)), d.GetReason(), orDash(d.GetAction()), cell(cmp.Or(d.GetResource(), d.GetMethod())))
-		// The list may be pasted as it is, so it has only commands that grant a right on one name.
-		_, command, _ := strings.Cut(d.GetRemedy(), " with: ")
-		on, invalid := rights.ParseResource(d.GetResource())
-		exact := invalid == nil && (on.IsName() && on.String() == d.GetResource() || on.Kind == rights.ClusterKind)
-		if exact && strings.HasPrefix(command, "tandemctl rights grant ") && !slices.Contains(grants, command) {
-			grants = append(grants, command)
+	for _, d := range resp.GetDenials() {
+		from := "-"
+		if host := adminapi.DeniedHost(d); host.IsValid() {
+			from = host.String()
 		}
+		list.add(d, human.Ago(time.Now(), d.GetLastTime().AsTime()), itoa(d.GetCount()), cell(d.GetAccount()),
+			from, d.GetReason(), orDash(d.GetAction()), cell(cmp.Or(d.GetResource(), d.GetMethod())))
 	}
 	err := list.end("No denials.", nil)
-	if len(grants) > 0 && !a.json() {
+	if len(resp.GetCommands()) > 0 && !a.json() {
 		say(a.out, "\nWhere that is intended, these commands grant them:")
-		for _, command := range grants {
+		for _, command := range resp.GetCommands() {
 			say(a.out, "  "+cell(command))
 		}
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -80,7 +79,11 @@ func (n *rightsNode) ListAccounts(
 	_ context.Context, req *configsyncv1.ListAccountsRequest,
 ) (*configsyncv1.ListAccountsResponse, error) {
 	denial := &config.Rule{Resource: "Topic:t", Actions: []string{"Pub"}, Deny: true}
-	account := &config.Account{Name: cmp.Or(req.GetName(), "a"), Rules: []*config.Rule{denial}}
+	account := &config.Account{Name: req.GetName(), Rules: []*config.Rule{denial}}
+	if req.GetName() == "" {
+		grant := &config.Rule{Resource: "Topic:granted", Actions: []string{"Pub"}, SourceIps: []string{"10.0.0.7"}}
+		account = &config.Account{Name: "shop", Rules: []*config.Rule{grant}}
+	}
 	return &configsyncv1.ListAccountsResponse{Accounts: []*config.Account{account}}, nil
 }
 
@@ -103,13 +106,6 @@ func (n *rightsNode) ListProcesses(
 	all := []*config.ProcessRights{process("configsync", n.addr, "orders", "*"), process("proxy", "p:1", "orders", "granted")}
 	all[0].Denials = append(all[0].Denials, &authzv1.Denial{Action: "Super", Remedy: "make it one with: PROMOTE"})
 	return &configsyncv1.ListProcessesResponse{Processes: all}, nil
-}
-
-func (n *rightsNode) ExplainRight(
-	_ context.Context, req *configsyncv1.ExplainRightRequest,
-) (*configsyncv1.ExplainRightResponse, error) {
-	return &configsyncv1.ExplainRightResponse{Allowed: req.GetResource() == "Topic:granted" &&
-		req.GetSourceIp() == "10.0.0.7"}, nil
 }
 
 func (n *rightsNode) ctl(stdin, line string) (result, *config.RightsChange) {
