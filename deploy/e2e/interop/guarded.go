@@ -6,15 +6,19 @@ import (
 	"path/filepath"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 // guarded follows a master that demands TLS and a user: Tandem names what is missing, one after the other, and with both it has the tables.
 func guarded(ctx context.Context, s *stage, version string) string {
 	store := s.unpack(ctx, "waiting")
 	const local = "org.apache.rocketmq.auth.authentication.provider."
+	certificate := filepath.Join(s.dir, "master.pem")
+	must.Do(cluster.MakeCertificate(certificate))
 	master := s.broker(ctx, s.q, "master", store, "brokerId=0", "brokerRole=ASYNC_MASTER",
 		"brokerClusterName=TestCluster", // as in its files
-		"-Dtls.server.mode=enforcing",
+		"-Dtls.server.mode=enforcing", "-Dtls.test.mode.enable=false",
+		"-Dtls.server.certPath="+certificate, "-Dtls.server.keyPath="+certificate,
 		"authenticationEnabled=true", "authenticationProvider="+local+"DefaultAuthenticationProvider",
 		"authenticationMetadataProvider="+local+"LocalAuthenticationMetadataProvider",
 		`initAuthenticationUser={"username":"tandem","password":"12345678"}`,
@@ -25,7 +29,8 @@ func guarded(ctx context.Context, s *stage, version string) string {
 	must.Do(write(user, []byte("accessKey: tandem\nsecretKey: 12345678\n")))
 	for _, try := range []struct{ access, remedy string }{
 		{"master.tls=false", "master.tls"},
-		{"master.tls=true", "master.credentialsFile"},
+		{"master.tls=true", "master.tlsCaFile"},
+		{"master.tlsCaFile=" + certificate, "master.credentialsFile"},
 		{"master.credentialsFile=" + user, ""},
 	} { // a setting stays for the tries after it
 		c := s.configsync(n, legacyMaster(master.addr, "brokerClusterName=tandem", "syncInterval=2s", try.access)...)

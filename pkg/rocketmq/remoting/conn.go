@@ -67,6 +67,9 @@ type Conn struct {
 // Connect connects to addr. Answers may be as large as maxFrame.
 func Connect(ctx context.Context, dial Dial, addr string, maxFrame int) (*Conn, error) {
 	conn, err := dial(ctx, "tcp", addr)
+	if errors.Is(err, ErrUnreachable) { // the dial knows the cause, and its remedy
+		return nil, err
+	}
 	if err != nil {
 		return nil, ErrUnreachable.With("address", addr).Wrap(err)
 	}

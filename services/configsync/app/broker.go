@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"os"
 
@@ -34,8 +35,7 @@ func (m *Master) dialer(plain remoting.Dial) (remoting.Dial, error) {
 	if !m.TLS {
 		return plain, nil
 	}
-	// RocketMQ's clients check no certificate unless configured to (tls.client.authServer), and a broker without one makes its own.
-	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: m.TLSCAFile == ""}
+	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if m.TLSCAFile != "" {
 		var err error
 		if c.RootCAs, err = pemfile.Pool(m.TLSCAFile); err != nil {
@@ -44,6 +44,11 @@ func (m *Master) dialer(plain remoting.Dial) (remoting.Dial, error) {
 	}
 	return withTLS(plain, c), nil
 }
+
+var errBrokerCertificate = remoting.ErrUnreachable.WithMsg("the RocketMQ broker's certificate is not trusted").
+	WithRemedy("name its authority in master.tlsCaFile, and use a host in master.address that the certificate names. " +
+		"By default, RocketMQ makes a throw-away certificate at each start: give it a lasting one with " +
+		"tls.test.mode.enable=false, tls.server.certPath and tls.server.keyPath")
 
 // withTLS does what tls.Dialer does, which takes only the system's connections.
 func withTLS(plain remoting.Dial, c *tls.Config) remoting.Dial {
@@ -57,6 +62,9 @@ func withTLS(plain remoting.Dial, c *tls.Config) remoting.Dial {
 		conn := tls.Client(raw, named)
 		if err := conn.HandshakeContext(ctx); err != nil {
 			_ = raw.Close() // the other error says more
+			if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+				return nil, errBrokerCertificate.With("address", addr).Wrap(err)
+			}
 			return nil, err
 		}
 		return conn, nil

@@ -49,24 +49,27 @@ func TestASecretWithTwoReadingsNeedsQuotes(t *testing.T) {
 	}
 }
 
-// TestTheBrokersCertificate is checked where a CA is named.
+// TestTheBrokersCertificate is checked against the named CA, or else against the system's.
 func TestTheBrokersCertificate(t *testing.T) {
 	server, plain := httptest.NewTLSServer(nil), new(net.Dialer).DialContext
 	defer server.Close()
 	ca, other := filepath.Join(t.TempDir(), "ca.pem"), filepath.Join("..", "README.md")
 	write(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	for _, tc := range []struct {
-		ca, host string
-		good     bool
-	}{{"", "127.0.0.1", true}, {ca, "127.0.0.1", true}, {ca, "localhost", false}} {
+		ca, host, refusal string
+	}{{"", "127.0.0.1", "x509: "}, {ca, "127.0.0.1", ""}, {ca, "localhost", "not localhost"}} {
 		dial, err := (&Master{TLS: true, TLSCAFile: tc.ca}).dialer(plain)
 		testkit.Must(t, err)
-		conn, err := dial(t.Context(), "tcp", strings.Replace(server.Listener.Addr().String(), "127.0.0.1", tc.host, 1))
-		if (err == nil) != tc.good || err != nil && !strings.Contains(err.Error(), "not localhost") {
-			t.Errorf("%+v: %v", tc, err)
+		addr := strings.Replace(server.Listener.Addr().String(), "127.0.0.1", tc.host, 1)
+		conn, err := remoting.Connect(t.Context(), dial, addr, 1<<20)
+		if (err == nil) != (tc.refusal == "") {
+			t.Fatalf("%+v: %v", tc, err)
 		}
 		if err == nil {
 			_ = conn.Close()
+		} else if remedy := errdefs.As(err).Remedy; !strings.Contains(err.Error(), tc.refusal) ||
+			!strings.Contains(remedy, "master.tlsCaFile") || !strings.Contains(remedy, "tls.test.mode.enable=false") {
+			t.Errorf("%+v: %v; %s", tc, err, remedy)
 		}
 	}
 	if _, err := (&Master{TLS: true, TLSCAFile: other}).dialer(plain); errdefs.As(err) == nil || errdefs.As(err).Field != "master.tlsCaFile" {
