@@ -87,7 +87,7 @@ master:
   # If true, the node calls the RocketMQ broker with TLS.
   tls: false
   # The PEM file with the certificate authorities that sign the RocketMQ broker's certificate. If it
-  # is empty, the certificate is not checked, as in RocketMQ's own clients.
+  # is empty, the system's authorities are used.
   tlsCaFile: ""
 remoting:
   # The address at which RocketMQ's slaves can fetch topics, consumer groups and offsets. The node
@@ -106,8 +106,8 @@ remoting:
   # The RocketMQ name servers with which the master registers. If the list is empty, it registers
   # nowhere. It must be equal on all nodes of the broker group.
   nameServers: []
-  # The IP addresses from which RocketMQ's slaves may connect to `remoting.listen`. If the list is
-  # empty, any address may.
+  # The IP addresses from which RocketMQ's slaves may connect to `remoting.listen`. That setting
+  # needs at least one.
   legacyPeers: []
   # How many connections `remoting.listen` accepts at a time.
   maxConnections: 256

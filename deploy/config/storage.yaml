@@ -286,10 +286,9 @@ ha:
   # group.
   maxSlaves: 16
   # If true, RocketMQ's own slaves may copy the commit log from this node. They do not log in, so
-  # limit them with `ha.legacyPeers`.
+  # `ha.legacyPeers` must list them.
   legacySlaves: false
-  # The IP addresses from which RocketMQ's slaves may connect. If the list is empty, any address
-  # may.
+  # The IP addresses from which RocketMQ's slaves may connect. If the list is empty, none may.
   legacyPeers: []
   # Whether an empty RocketMQ slave starts to copy at the first or at the last file of the commit
   # log. The values are first and last.

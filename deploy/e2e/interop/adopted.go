@@ -44,12 +44,15 @@ func (a *adopted) lead(ctx context.Context) {
 	a.tandem, a.config = a.pair(ctx, store, a.nameServer)
 }
 
+// These settings let RocketMQ's slaves on this machine copy a storage's log.
+const legacySlaves, legacyPeers = "ha.legacySlaves=true", "ha.legacyPeers=127.0.0.1"
+
 // pair starts a storage and a config sync service as master on a folder, which register at a name server.
 func (s *stage) pair(ctx context.Context, store, nameServer string) (*node, *configNode) {
-	n := s.writable(ctx, store, "brokerRole=ASYNC_MASTER", "brokerClusterName=tandem", "ha.legacySlaves=true")
+	n := s.writable(ctx, store, "brokerRole=ASYNC_MASTER", "brokerClusterName=tandem", legacySlaves, legacyPeers)
 	port := must.Get(s.ports.Take(3)) // RocketMQ also dials two below the port that it is given
 	remoting := spawn.Loopback(port + 2)
-	c := s.configsync(n, "brokerClusterName=tandem",
+	c := s.configsync(n, "brokerClusterName=tandem", "remoting.legacyPeers=127.0.0.1",
 		"remoting.listen="+remoting, "remoting.haServerAddr="+n.at.HAAddr, "remoting.nameServers="+nameServer)
 	c.remoting = remoting
 	c.leads(ctx)

@@ -91,7 +91,7 @@ func (m *mode) refusedMaster(ctx context.Context) {
 	must.Do(m.master.Kill())
 	store := filepath.Join(m.dir, "tandem-master")
 	beginAt(store, handshakeReport)
-	n := m.writable(ctx, store, "brokerRole=SYNC_MASTER", "ha.legacySlaves=true")
+	n := m.writable(ctx, store, "brokerRole=SYNC_MASTER", legacySlaves, legacyPeers)
 	link := must.Get(faults.NewLink(int(netip.MustParseAddrPort(m.master.haAddr).Port()), n.at.HAAddr))
 	go link.Run()
 	defer link.Close()

@@ -26,7 +26,7 @@ const (
 // gone freezes and ends the only slave of a Tandem sync master.
 func gone(ctx context.Context, s *stage, version string) string {
 	n := s.writable(ctx, filepath.Join(s.dir, "tandem"),
-		withFileSizes("brokerRole=SYNC_MASTER", "haHousekeepingInterval="+housekeeping.String(), "ha.legacySlaves=true")...)
+		withFileSizes("brokerRole=SYNC_MASTER", "haHousekeepingInterval="+housekeeping.String(), legacySlaves, legacyPeers)...)
 	slave := s.javaSlave(ctx, s.q, n.at.HAAddr)
 	s.inSync(ctx, n)
 	p := &putter{stage: s, topic: newTopic, p: n.Producer(client.ProducerOptions{SlaveTimeout: patientWait})}

@@ -65,7 +65,7 @@ func (l *leading) write(ctx context.Context) {
 // takeOver opens Tandem on that folder as a sync master, with a RocketMQ slave. The folder may have delayed messages
 // that RocketMQ has not delivered any more. The log grows by itself until Tandem has done that.
 func (l *leading) takeOver(ctx context.Context) {
-	l.tandem = l.stage.tandem(ctx, l.store, "brokerRole=SYNC_MASTER", "ha.legacySlaves=true")
+	l.tandem = l.stage.tandem(ctx, l.store, "brokerRole=SYNC_MASTER", legacySlaves, legacyPeers)
 	l.tandem.await(ctx, "opening", (*client.NodeStatus).GetOpen)
 	l.slave = l.javaSlave(ctx, l.q, l.tandem.at.HAAddr)
 	l.tandem.await(ctx, "delivering the delayed messages", func(st *client.NodeStatus) bool {

@@ -373,9 +373,9 @@ func TestRightsSectionReachesAllParts(t *testing.T) {
 	load(t, "", "", "rights.mode=audit", key, "proxy.rights.mode=enforce").
 		has(t, "storage.rights.mode=audit", "configsync.rights.mode=audit", "proxy.rights.mode=enforce")
 	load(t, "", "", "proxy.rights.mode=enforce", key).refuses(t, "rights.mode", "off in storage")
-	load(t, "", "", "rights.mode=enforce", key, "storage.ha.legacySlaves=true").refuses(t, "storage.ha.legacyPeers", "read the log")
-	load(t, "", "", "rights.mode=enforce", key, "configsync.remoting.listen=127.0.0.1:10931").
-		refuses(t, "configsync.remoting.legacyPeers", "all tables")
+	load(t, "", "", "storage.ha.legacySlaves=true").refuses(t, "storage.ha.legacyPeers", "read the log")
+	load(t, "", "", "configsync.remoting.listen=127.0.0.1:10931").
+		refuses(t, "configsync.remoting.legacyPeers", "fetch the tables")
 }
 
 func ofLedger(m protoreflect.MethodDescriptor) bool {

@@ -92,6 +92,7 @@ func TestConfigNamesTheKey(t *testing.T) {
 		"remoting.nameServers":        func(c *Config) { c.Remoting.ProxyAddr = "mq:8081" },
 		"remoting.proxyAddr":          func(c *Config) { c.Remoting.ProxyAddr, c.Remoting.NameServers = ":8081", []string{"ns:9876"} },
 		"remoting.listen":             func(c *Config) { c.Remoting.NameServers = []string{"ns:9876"} },
+		"remoting.legacyPeers":        func(c *Config) { c.Remoting.Listen = "127.0.0.1:10931" },
 		"remoting.brokerAddr":         func(c *Config) { c.Remoting = remotingAt("0.0.0.0:10931", "here:10912") },
 		"remoting.haServerAddr":       func(c *Config) { c.Remoting = remotingAt("127.0.0.1:10931", "") },
 		"remoting.nameServers[1]":     func(c *Config) { c.Remoting = remotingAt("127.0.0.1:10931", "here:10912", "ns:9876") },
@@ -147,6 +148,7 @@ func followBroker(c *Config, m Master) {
 func remotingAt(listen, ha string, more ...string) Remoting {
 	return Remoting{
 		Listen: listen, HAServerAddr: ha, NameServers: append([]string{"ns:9876"}, more...), MaxConnections: 1, MaxFrame: 1 << 20,
+		LegacyPeers: []string{"10.0.0.7"},
 	}
 }
 

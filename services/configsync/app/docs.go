@@ -36,7 +36,7 @@ var docs = groupKeys.WithDocs(authz.WithDocs(grpcx.WithTLSDocs(map[string]string
 		"the format of RocketMQ's tools.yml. If it is empty, requests to that broker are not signed.",
 	"master.tls": "If true, the node calls the RocketMQ broker with TLS.",
 	"master.tlsCaFile": "The PEM file with the certificate authorities that sign the RocketMQ broker's " +
-		"certificate. If it is empty, the certificate is not checked, as in RocketMQ's own clients.",
+		"certificate. If it is empty, the system's authorities are used.",
 	"remoting.listen": "The address at which RocketMQ's slaves can fetch topics, consumer groups and offsets. The " +
 		"node also listens two ports lower, for RocketMQ's VIP channel. If it is empty, both ports stay closed.",
 	"remoting.brokerAddr": "The address at which RocketMQ's slaves reach that port. If it is empty, " +
@@ -48,8 +48,8 @@ var docs = groupKeys.WithDocs(authz.WithDocs(grpcx.WithTLSDocs(map[string]string
 		"combined with `remoting.listen`.",
 	"remoting.nameServers": "The RocketMQ name servers with which the master registers. If the list is empty, it " +
 		"registers nowhere.",
-	"remoting.legacyPeers": "The IP addresses from which RocketMQ's slaves may connect to `remoting.listen`. If " +
-		"the list is empty, any address may.",
+	"remoting.legacyPeers": "The IP addresses from which RocketMQ's slaves may connect to `remoting.listen`. That " +
+		"setting needs at least one.",
 	"remoting.maxConnections": "How many connections `remoting.listen` accepts at a time.",
 	"remoting.maxFrame": "The largest request or response that the node exchanges with RocketMQ. The range is " +
 		"64KiB to 1GiB. By default, RocketMQ accepts at most 16MiB.",

@@ -30,9 +30,8 @@ func (c *Config) checkRights() error {
 			return errdefs.Invalid(fmt.Sprintf("remoting.legacyPeers[%d]", i), "%q is not an IP address", p)
 		}
 	}
-	if c.Rights.Mode == authz.Enforce && c.Remoting.Listen != "" && len(c.Remoting.LegacyPeers) == 0 {
-		return errdefs.Invalid("remoting.legacyPeers",
-			"is empty, so remoting.listen shows all tables to anyone despite rights.mode").
+	if c.Remoting.Listen != "" && len(c.Remoting.LegacyPeers) == 0 {
+		return errdefs.Invalid("remoting.legacyPeers", "is empty, so no slave can fetch the tables at remoting.listen").
 			WithRemedy("list the IP addresses of RocketMQ's slaves, or remove remoting.listen")
 	}
 	return nil
@@ -61,9 +60,6 @@ func (a *app) onlyLegacyPeers(ln net.Listener) net.Listener {
 	l := &legacyListener{Listener: ln, log: a.env.Logger}
 	for _, p := range a.cfg.Remoting.LegacyPeers {
 		l.peers = append(l.peers, netip.MustParseAddr(p).Unmap().WithZone("")) // Validate has parsed it
-	}
-	if len(l.peers) == 0 {
-		return ln
 	}
 	return l
 }

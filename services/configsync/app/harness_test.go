@@ -70,6 +70,7 @@ func newNode(t testing.TB, id int64, role string, change ...func(*Config)) *node
 	c.Telemetry.DebugListen = "127.0.0.1:0"
 	c.Telemetry.LogLevel = telemetry.Debug
 	c.StartWait = 2 * time.Second
+	c.Remoting.LegacyPeers = []string{"127.0.0.1"}
 	c.Storage.Interval, c.Storage.Timeout = 100*time.Millisecond, 2*time.Second
 	for _, f := range change {
 		f(c)

@@ -65,6 +65,7 @@ func TestConfigNamesTheKey(t *testing.T) {
 		"ha.peers":                func(c *Config) { c.HA.Peers = []string{"other:10911", "third:10911"} },
 		"ha.peers[1]":             func(c *Config) { c.HA.Peers = []string{c.Listen, c.Listen} },
 		"ha.required":             func(c *Config) { c.HA.Required = 2; c.HA.Peers = []string{c.Listen, "b:1"} },
+		"ha.legacyPeers":          func(c *Config) { c.HA.LegacySlaves = true },
 		"ha.legacyPeers[0]":       func(c *Config) { c.HA.LegacyPeers = []string{"name"} },
 		"master.address": func(c *Config) {
 			c.BrokerRole, c.BrokerID = slave, 1

@@ -154,9 +154,9 @@ var docs = groupKeys.WithDocs(authz.WithDocs(grpcx.WithTLSDocs(map[string]string
 	"ha.frameSize": "The most data that the master sends to a Tandem slave in one frame.",
 	"ha.maxSlaves": "How many slaves may copy from this node at a time.",
 	"ha.legacySlaves": "If true, RocketMQ's own slaves may copy the commit log from this node. They do not log in, " +
-		"so limit them with `ha.legacyPeers`.",
-	"ha.legacyPeers": "The IP addresses from which RocketMQ's slaves may connect. If the list is empty, any " +
-		"address may.",
+		"so `ha.legacyPeers` must list them.",
+	"ha.legacyPeers": "The IP addresses from which RocketMQ's slaves may connect. If the list is empty, none " +
+		"may.",
 	"ha.startFrom": "Whether an empty RocketMQ slave starts to copy at the first or at the last file of the commit " +
 		"log. The values are first and last.",
 	"ha.congestionControl": "The TCP congestion control algorithm for replication connections, such as bbr. If it " +

@@ -23,7 +23,7 @@ var logAndQueues = []string{"commitlog", "consumequeue"}
 func asOnDisk(c *Config) { c.MappedFileSizeCommitLog, c.MappedFileSizeConsumeQueue = 0, 0 }
 
 // legacy lets plain slaves in.
-func legacy(c *Config) { c.HA.LegacySlaves = true }
+func legacy(c *Config) { c.HA.LegacySlaves, c.HA.LegacyPeers = true, []string{"127.0.0.1"} }
 
 // takeOver gives the node a copy of a folder that RocketMQ wrote.
 func (n *node) takeOver(from string) *node {

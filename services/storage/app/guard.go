@@ -10,8 +10,8 @@ func (c *Config) checkRights() error {
 	if err := c.Rights.Validate(c.FS, authz.Encrypts(c.TLS), c.Listen); err != nil {
 		return err
 	}
-	if c.Rights.Mode == authz.Enforce && c.HA.LegacySlaves && len(c.HA.LegacyPeers) == 0 {
-		return errdefs.Invalid("ha.legacyPeers", "is empty, so ha.legacySlaves lets anyone read the log despite rights.mode").
+	if c.HA.LegacySlaves && len(c.HA.LegacyPeers) == 0 {
+		return errdefs.Invalid("ha.legacyPeers", "is empty, so ha.legacySlaves lets no slave read the log").
 			WithRemedy("list the IP addresses of RocketMQ's slaves, or set ha.legacySlaves to false")
 	}
 	return nil

@@ -24,7 +24,7 @@ func TestEveryMetricIsDescribed(t *testing.T) {
 	t.Parallel()
 	topics, addr := topicstest.New(), servicetest.FreeAddr(t)
 	configsyncAt(t, topics, addr)
-	nodes := group(t, syncMaster, 1, func(c *Config) { c.ConfigSync.Address, c.HA.LegacySlaves = addr, true })
+	nodes := group(t, syncMaster, 1, legacy, func(c *Config) { c.ConfigSync.Address = addr })
 	for _, n := range nodes {
 		n.start()
 	}

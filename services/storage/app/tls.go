@@ -26,9 +26,6 @@ func (c *Config) checkTLS() error {
 	case c.HA.TLS == tlsRequire && c.Master.Legacy:
 		return errdefs.Invalid("ha.tls", "a RocketMQ master sends its log in plain text").
 			WithRemedy("set ha.tls: prefer while master.legacy is set")
-	case c.HA.TLS == tlsRequire && c.HA.LegacySlaves && len(c.HA.LegacyPeers) == 0:
-		return errdefs.Invalid("ha.legacyPeers", "is empty, so anyone could read the log in plain text in spite of ha.tls").
-			WithRemedy("list the addresses of RocketMQ's slaves, or set ha.legacySlaves: false")
 	case len(c.HA.Peers)+len(c.HA.Standby) <= 1:
 		return c.TLS.Validate("")
 	case c.HA.TLS != tlsOff:

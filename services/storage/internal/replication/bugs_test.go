@@ -23,7 +23,7 @@ import (
 func TestForgedAcks(t *testing.T) {
 	testmark.Heavy(t)
 	log := filled(100*200, 1<<20, 1<<20)
-	m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true}, log)
+	m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true, LegacyPeers: loopback}, log)
 	m.Open(0)
 	ln := listen(t)
 	serve(t, m, ln)
@@ -183,7 +183,9 @@ func TestSloppyPeers(t *testing.T) {
 		knocks = 20_000
 	}
 	log := filled(1000, 2000, 1<<20)
-	m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true, Housekeeping: 2 * time.Second, Heartbeat: 500 * time.Millisecond}, log)
+	m := replication.NewMaster(replication.MasterOptions{
+		LegacySlaves: true, LegacyPeers: loopback, Housekeeping: 2 * time.Second, Heartbeat: 500 * time.Millisecond,
+	}, log)
 	m.Open(0)
 	ln := listen(t)
 	serve(t, m, ln)

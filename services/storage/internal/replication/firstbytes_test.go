@@ -86,10 +86,16 @@ func TestAPlainSlaveAtAnyOffset(t *testing.T) {
 	}
 }
 
-// TestLegacyPeersKeepOthersOut, however an address is spelt.
+// TestLegacyPeersKeepOthersOut, however an address is spelt. An empty list admits nobody.
 func TestLegacyPeersKeepOthersOut(t *testing.T) {
-	for peer, want := range map[string]bool{"127.0.0.1": true, "::ffff:127.0.0.1": true, "10.0.0.1": false, "::1": false} {
-		m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true, LegacyPeers: []netip.Addr{netip.MustParseAddr(peer)}}, filled(100, 200, 1000))
+	for peer, want := range map[string]bool{
+		"127.0.0.1": true, "::ffff:127.0.0.1": true, "10.0.0.1": false, "::1": false, "": false,
+	} {
+		o := replication.MasterOptions{LegacySlaves: true}
+		if peer != "" {
+			o.LegacyPeers = []netip.Addr{netip.MustParseAddr(peer)}
+		}
+		m := replication.NewMaster(o, filled(100, 200, 1000))
 		m.Open(0)
 		ln := listen(t)
 		serve(t, m, ln)

@@ -161,7 +161,7 @@ func TestGoldenMaster(t *testing.T) {
 	c := readCapture(t)
 	src := newLog(int64(len(c.log)), goldenFile)
 	src.put(c.log)
-	m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true}, src)
+	m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true, LegacyPeers: loopback}, src)
 	m.Open(0)
 	ln := listen(t)
 	serve(t, m, ln)

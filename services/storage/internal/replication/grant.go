@@ -245,7 +245,7 @@ func (m *Master) admitPlain(f firstBytes, conn net.Conn) (*session, badReason) {
 	first, end, start := m.src.FirstOffset(), m.src.Written().Load(), f.report
 	host := link.HostOf(conn)
 	switch {
-	case !m.o.LegacySlaves, len(m.o.LegacyPeers) > 0 && !slices.Contains(m.o.LegacyPeers, host):
+	case !m.o.LegacySlaves, !slices.Contains(m.o.LegacyPeers, host):
 		return nil, badLegacy
 	case f.report > end:
 		return nil, badBeyond

@@ -57,7 +57,7 @@ type MasterOptions struct {
 	// LegacySlaves lets RocketMQ's own slaves connect while the master accepts writes. Unlike Tandem's slaves, they
 	// present no token.
 	LegacySlaves bool
-	// LegacyPeers lists the addresses from which RocketMQ's slaves may connect. If it is empty, all are allowed. All
+	// LegacyPeers lists the addresses from which RocketMQ's slaves may connect. If it is empty, none may. All
 	// connections from one address count as one slave.
 	LegacyPeers []netip.Addr
 	// LegacyOutside is true if RocketMQ's slaves only copy the log, and do not count towards the slaves that must

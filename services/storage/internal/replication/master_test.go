@@ -26,6 +26,7 @@ type bubble struct {
 }
 
 func newBubble(t *testing.T, log *memLog, o replication.MasterOptions) *bubble {
+	o.LegacyPeers = []netip.Addr{{}} // a pipe has no address
 	b := &bubble{t: t, log: log, m: replication.NewMaster(o, log), ln: newPipes()}
 	b.m.Open(0)
 	stop := serve(t, b.m, b.ln)
@@ -126,19 +127,15 @@ func TestPlainSlavesOnlyWhenAllowedAndWritable(t *testing.T) {
 	})
 }
 
+var loopback = []netip.Addr{netip.MustParseAddr("127.0.0.1")}
+
 func TestLegacyPeersCount(t *testing.T) {
 	for _, tc := range []struct {
-		peers   []netip.Addr
 		outside bool
 		acked   int
-	}{
-		{nil, false, 1},
-		{[]netip.Addr{netip.MustParseAddr("127.0.0.1")}, false, 1},
-		{nil, true, 0},
-		{[]netip.Addr{netip.MustParseAddr("127.0.0.1")}, true, 0},
-	} {
+	}{{false, 1}, {true, 0}} {
 		log := filled(100, 200, 1000)
-		m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true, LegacyPeers: tc.peers, LegacyOutside: tc.outside}, log)
+		m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true, LegacyPeers: loopback, LegacyOutside: tc.outside}, log)
 		m.Open(0)
 		ln := listen(t)
 		serve(t, m, ln)

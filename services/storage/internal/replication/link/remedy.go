@@ -12,7 +12,7 @@ var remedies = map[string]string{
 	"below_first":     "what the slave lacks was removed here: rebuild it in an empty folder",
 	"token":           "none is needed: a Tandem slave asks for a token anew; where this repeats, look at its log",
 	"start":           "the slave begins at another offset than was granted: look at its log",
-	"legacy_refused":  "to serve plain RocketMQ slaves set ha.legacySlaves: true, and where ha.legacyPeers is set name this address there",
+	"legacy_refused":  "to serve plain RocketMQ slaves set ha.legacySlaves: true, and name this address in ha.legacyPeers",
 	"not_open":        "wait until this node accepts writes: its Status says what it waits for",
 	"too_many":        "raise ha.maxSlaves, or stop a slave",
 	"crowded_out":     "find out who opens so many connections to this port",
