@@ -22,12 +22,14 @@ type policy struct {
 	patterns []*Rule // the longest prefix first, "*" last
 }
 
-// The callers that hold the cluster key. Both may do all that a Super account may.
+// The callers without an account. They may do all that a Super account may.
 var (
 	// Node is a process of the cluster. It alone may replicate, vote and confirm.
 	Node = &Identity{name: NodeName, super: true}
 	// Root is an operator with the key file.
 	Root = &Identity{name: RootName, super: true}
+	// Local is a caller on the machine of a process that has no cluster key. It counts as a node.
+	Local = &Identity{name: "@local", super: true}
 )
 
 // IdentityOf compiles the rules of a valid account, also of a disabled one. The result has no secrets.
@@ -60,7 +62,7 @@ func (id *Identity) Name() string { return id.name }
 func (id *Identity) IsSuper() bool { return id.super }
 
 // IsNode reports whether the caller is a process of the cluster.
-func (id *Identity) IsNode() bool { return id == Node }
+func (id *Identity) IsNode() bool { return id == Node || id == Local }
 
 // Secrets returns what the account may sign with: the present secret, and the old one during a rotation. The caller
 // must not change or log them.

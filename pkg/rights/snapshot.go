@@ -17,7 +17,7 @@ type Snapshot struct {
 }
 
 // Compile unseals the secrets of a document. With a nil document, the snapshot knows only nodes and root, and answers
-// all others with ErrNotLoaded. Old secrets whose overlap has ended are left out.
+// all others with ErrNotLoaded; the keys may then be nil too. Old secrets whose overlap has ended are left out.
 func Compile(d *Document, keys *Keys) *Snapshot { return compile(d, keys, time.Now()) }
 
 // Outdated reports whether an overlap has ended since the snapshot was compiled.
@@ -74,7 +74,7 @@ func (s *Snapshot) IsSecret(text string) bool { return s.secrets[text] }
 // ByToken returns whose token this is.
 func (s *Snapshot) ByToken(token string) (*Identity, error) {
 	name, _, _ := strings.Cut(token, ":")
-	if name == NodeName || name == RootName {
+	if s.keys != nil && (name == NodeName || name == RootName) {
 		for _, k := range s.keys.list {
 			if sameToken(token, k.node) {
 				return Node, nil

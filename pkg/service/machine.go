@@ -1,7 +1,6 @@
 package service
 
 import (
-	"net"
 	"net/netip"
 	"time"
 
@@ -26,15 +25,5 @@ type Machine struct {
 
 // ThisMachine returns the real machine, for a process that begins now.
 func ThisMachine() Machine {
-	return Machine{FS: vfs.OS(), BootID: vfs.Run, Started: time.Now(), Addresses: interfaceAddresses}
-}
-
-func interfaceAddresses() (all []netip.Prefix) {
-	addresses, _ := net.InterfaceAddrs() // A sandbox may hide them, and they are then unknown.
-	for _, addr := range addresses {
-		if prefix, err := netip.ParsePrefix(addr.String()); err == nil {
-			all = append(all, prefix)
-		}
-	}
-	return all
+	return Machine{FS: vfs.OS(), BootID: vfs.Run, Started: time.Now(), Addresses: network.InterfaceAddresses}
 }

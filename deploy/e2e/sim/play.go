@@ -183,10 +183,7 @@ func (r *run) connectOperator(ctx context.Context) error {
 	keys, err := rights.ParseKeys([]byte(world.ClusterKey))
 	if err == nil {
 		sockets := r.world.WithCorrectNames(r.world.Net.NewHost().NewSockets())
-		r.access = admin.Options{Network: network.New(sockets), Patience: statusPatience}
-		if r.world.Rights {
-			r.access.Credentials = authz.Root(keys)
-		}
+		r.access = admin.Options{Network: network.New(sockets), Patience: statusPatience, Credentials: authz.Root(keys)}
 		r.cluster, err = r.openCluster(ctx)
 	}
 	return err

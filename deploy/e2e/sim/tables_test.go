@@ -48,10 +48,6 @@ func onStage(t *testing.T, layout string, form world.Form, scene func(*stage), s
 		for _, set := range settings {
 			set(&s.world.Options)
 		}
-		if s.world.Rights && s.access.Credentials == nil {
-			s.check(s.cluster.Close())
-			s.check(s.connectOperator(t.Context()))
-		}
 		machines, stop := context.WithCancel(s.t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { s.world.Run(machines) })

@@ -34,7 +34,7 @@ func (s *RightsStatus) examine() {
 	on, led := false, false
 	for _, p := range s.Processes {
 		st := p.GetStatus()
-		on, led = on || st != nil && st.GetMode() != modeOff, led || p.GetLeads()
+		on, led = on || config.HasACLs(st), led || p.GetLeads()
 		if p.GetHome() {
 			homes = appendNew(homes, p.GetGroup())
 		}
@@ -45,8 +45,8 @@ func (s *RightsStatus) examine() {
 	for _, p := range s.Processes {
 		switch st := p.GetStatus(); {
 		case st == nil || !on:
-		case st.GetMode() == modeOff:
-			s.fault("RIGHTS_OFF", p, "rights are off here, and on elsewhere", "set rights.mode and rights.keyFile")
+		case !config.HasACLs(st):
+			s.fault("RIGHTS_OFF", p, "ACLs are off here, and on elsewhere", "set rights.mode and rights.keyFile")
 		case st.GetProblem() != "":
 			s.fault("RIGHTS_OUT_OF_DATE", p, st.GetProblem(), "")
 		case !st.GetLoaded():
@@ -59,6 +59,9 @@ func (s *RightsStatus) examine() {
 		}
 	}
 	s.examineModes()
+	if !on {
+		s.noteOpenProcesses()
+	}
 	switch {
 	case len(homes) > 1:
 		s.fault(ErrSeveralHomes.Reason,
@@ -71,6 +74,27 @@ func (s *RightsStatus) examine() {
 		s.fault("RIGHTS_OTHER_ID", nil, "the processes have accounts of different origins: "+strings.Join(ids, ", "),
 			"stop those that have the wrong ones, and remove their files tandem/rights and config/tandem/rights")
 	}
+}
+
+// noteOpenProcesses adds one note about all processes that check no caller.
+func (s *RightsStatus) noteOpenProcesses() {
+	var open []string
+	for _, p := range s.Processes {
+		if p.GetStatus().GetMode() == modeOff {
+			open = append(open, p.GetAddress())
+		}
+	}
+	if len(open) == 0 {
+		return
+	}
+	where := open[0]
+	if len(open) > 1 {
+		where += " and " + human.Plural(len(open)-1, "other service")
+	}
+	s.Problems = append(s.Problems, Problem{
+		Code: "RIGHTS_OPEN", Notice: true, Remedy: "close the cluster with a cluster key, as UPGRADE.md describes",
+		Reason: "rights.mode is off in " + where + ", so everyone who reaches them can read and delete everything",
+	})
 }
 
 // isEnforced reports whether any process enforces rights.
@@ -93,7 +117,7 @@ func (s *RightsStatus) examineModes() {
 		if p.GetStatus().GetMode() == modeAudit && s.isEnforced() {
 			s.Problems = append(s.Problems, Problem{
 				Code: "RIGHTS_NOT_ENFORCED", Broker: p.GetGroup(), Address: p.GetAddress(),
-				Reason: "it serves every caller, because it only audits the ACLs that others enforce",
+				Reason: "it serves callers without rights, because it only audits the ACLs that others enforce",
 				Remedy: "set rights.mode: enforce, and restart it",
 				Notice: p.GetService() != "proxy" || !slices.Equal(nodeModes, []string{modeEnforce}),
 			})

@@ -34,7 +34,7 @@ type (
 var (
 	// ErrRightsOff: the node checks no rights, and keeps no accounts.
 	ErrRightsOff = errdefs.New(errdefs.FailedPrecondition, "RIGHTS_OFF", "rights are off on this node").
-			WithRemedy("set rights.mode and rights.keyFile on all processes")
+			WithRemedy("set rights.keyFile, and rights.mode to audit or enforce, on all processes")
 	// ErrNotConfirmed: the change holds, but too few peers have saved it, and a change of the master may undo it.
 	// If its Meta has the key "refusal", the call was refused for that reason, and an earlier change is unconfirmed.
 	ErrNotConfirmed = errdefs.New(errdefs.Unavailable, "RIGHTS_NOT_CONFIRMED", "too few peers have saved the change")
@@ -136,7 +136,7 @@ func (r *Rights) Process(ctx context.Context, address string, withDenials bool) 
 		guard := authzv1.NewGuardServiceClient(conn)
 		st, err := guard.Status(ctx, &authzv1.StatusRequest{})
 		p.Status = st.GetStatus()
-		if err != nil || !withDenials || p.GetStatus().GetMode() == "off" {
+		if err != nil || !withDenials || !HasACLs(p.GetStatus()) {
 			return err
 		}
 		list, err := guard.ListDenials(ctx, &authzv1.ListDenialsRequest{})
@@ -144,6 +144,9 @@ func (r *Rights) Process(ctx context.Context, address string, withDenials bool) 
 		return err
 	})
 }
+
+// HasACLs reports whether a process audits or enforces ACLs.
+func HasACLs(s *authzv1.GuardStatus) bool { return s.GetMode() == "audit" || s.GetMode() == "enforce" }
 
 // at calls one address, which need not be one of the client's own.
 func (r *Rights) at(

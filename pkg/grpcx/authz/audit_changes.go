@@ -15,14 +15,14 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// onlyAuditUnary records the calls of a method where rights are off.
+// onlyAuditUnary records the calls of a method that need no check.
 func (m *method) onlyAuditUnary(next grpc.MethodHandler) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, decode func(any) error, outer grpc.UnaryServerInterceptor) (any, error) {
 		return next(srv, ctx, decode,
 			func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 				return outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
 					resp, err := handler(ctx, req)
-					m.audit(m.g.callerOf(ctx, m.name), "", req, err)
+					m.audit(m.g.callerOf(ctx, m.name).begin(), "", req, err)
 					return resp, err
 				})
 			})
@@ -34,7 +34,7 @@ func (m *method) onlyAuditStream(next grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, ss grpc.ServerStream) error {
 		s := &auditedStream{ServerStream: ss}
 		err := next(srv, s)
-		m.audit(m.g.callerOf(ss.Context(), m.name), "", s.request.get(), err)
+		m.audit(m.g.callerOf(ss.Context(), m.name).begin(), "", s.request.get(), err)
 		return err
 	}
 }

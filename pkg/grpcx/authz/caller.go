@@ -12,12 +12,13 @@ import (
 // See stands for the actions of a check that any right on the resource passes, and Get on the cluster too.
 const See rights.Action = 0
 
-// Caller is who makes a call. A nil Caller, which is what there is where rights are off, may do everything.
+// Caller is who makes a call. A nil Caller, which is what there is where no rule is in question, may do everything.
 // All methods may be called concurrently, and an allowed check allocates nothing.
 type Caller struct {
 	g       *Guard
 	method  string
 	from    netip.AddrPort
+	far     bool   // see Origin
 	claimed string // the account that it has named
 	proof   Proof  // nil: token
 	token   string
@@ -56,19 +57,19 @@ func NewContext(ctx context.Context, c *Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// From returns the caller of a handler; nil where rights are off.
+// From returns the caller of a handler; nil if the call needs no check.
 func From(ctx context.Context) *Caller {
 	c, _ := ctx.Value(callerKey{}).(*Caller)
 	return c
 }
 
-// NewCaller returns a caller of another protocol; nil where rights are off. The method and the account that it has
-// claimed are for the audit log. Call Authenticate or a check next.
-func (g *Guard) NewCaller(method string, from netip.AddrPort, claimed string, proof Proof) *Caller {
-	if !g.On() {
+// NewCaller returns a caller of another protocol; nil if the guard ignores its origin. The method and the account that
+// it has claimed are for the audit log. Call Authenticate or a check next.
+func (g *Guard) NewCaller(method string, from Origin, claimed string, proof Proof) *Caller {
+	if g.Ignores(from) {
 		return nil
 	}
-	return (&Caller{g: g, method: method, from: from, claimed: claimed, proof: proof}).begin()
+	return (&Caller{g: g, method: method, from: from.Address, far: from.Far, claimed: claimed, proof: proof}).begin()
 }
 
 // For returns the same caller for another call, without verifying its proof again.
@@ -76,7 +77,7 @@ func (c *Caller) For(method string) *Caller {
 	if c == nil {
 		return nil
 	}
-	next := &Caller{g: c.g, method: method, from: c.from, claimed: c.claimed, proof: c.proof, token: c.token}
+	next := &Caller{g: c.g, method: method, from: c.from, far: c.far, claimed: c.claimed, proof: c.proof, token: c.token}
 	next.found.Store(c.find())
 	return next
 }
@@ -103,6 +104,9 @@ func (c *Caller) lookUp(s *state) found {
 		f.id, f.err = c.proof(s.snapshot)
 	} else {
 		f.id, f.err = s.snapshot.ByToken(c.token)
+	}
+	if f.id == nil && !c.g.On() {
+		f.id, f.err = c.withoutAccounts(s, f.err)
 	}
 	if f.err != nil || f.id == nil {
 		f.id = nil
@@ -132,7 +136,10 @@ func (c *Caller) find() *found {
 	return f
 }
 
-func (c *Caller) enforced() bool { return c.g.enforces || c.strict }
+// enforced reports whether a denial refuses the call. In mode audit, a far caller needs credentials to be spared.
+func (c *Caller) enforced() bool {
+	return c.g.enforces || c.strict || c.far && (c.Identity() == nil || c.Name() == rights.Anonymous)
+}
 
 // Identity returns the caller as the present document knows it; nil if it does not, or where rights are off.
 func (c *Caller) Identity() *rights.Identity {

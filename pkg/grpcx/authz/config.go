@@ -2,6 +2,7 @@ package authz
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -20,15 +21,17 @@ import (
 
 // Values of rights.mode.
 const (
-	Off     = "off"     // no caller is checked
-	Audit   = "audit"   // denials are logged, and the calls are served
-	Enforce = "enforce" // denied calls fail
+	Off       = "off"       // no caller is checked
+	Protected = "protected" // only the built-in rules hold
+	Audit     = "audit"     // the built-in rules hold; other denials are logged, and the calls are served
+	Enforce   = "enforce"   // denied calls fail
 )
 
 // Section is `rights` in the configuration of a service. It holds no secret.
 type Section struct {
 	Mode           string   `yaml:"mode"`
 	KeyFile        string   `yaml:"keyFile"`
+	OpenTo         []string `yaml:"openTo"`
 	Home           []string `yaml:"home"`
 	Source         []string `yaml:"source"`
 	File           string   `yaml:"file"`
@@ -36,16 +39,21 @@ type Section struct {
 	AllowPlainText bool     `yaml:"allowPlainText"`
 }
 
-// DefaultSection has rights off.
-func DefaultSection() Section { return Section{Mode: Off} }
+// DefaultSection has the mode Protected.
+func DefaultSection() Section { return Section{Mode: Protected} }
 
 // WithDocs returns the descriptions of a service's keys together with the descriptions of its Section's keys.
 func WithDocs(docs map[string]string) map[string]string {
 	all := map[string]string{
-		"rights.mode": "Turns authentication and ACLs on. With off, every caller may do everything. With audit, a " +
-			"call that lacks a right is logged and still served. With enforce, it is refused.",
+		"rights.mode": "Who may call. With protected, applications in private networks need no credentials, while " +
+			"nodes and administrators need the cluster key. With enforce, every call needs a right in the ACLs. With " +
+			"audit, an application's call that lacks one is logged, and served as with protected. With off, every " +
+			"caller may do everything.",
+		"rights.openTo": "IP addresses or ranges, such as 203.0.113.0/24, from which callers without credentials are " +
+			"served, in addition to private ranges and this machine's subnets.",
 		"rights.keyFile": "The file with the cluster key, which `tandemctl rights keygen` makes. All processes of " +
-			"a cluster need the same cluster key. The file is read again when it changes.",
+			"a cluster need the same cluster key. The file is read again when it changes. Without it, only this " +
+			"machine may administer the process or replicate from it.",
 		"rights.home": "The config sync addresses of the broker group in which accounts are changed. Other broker " +
 			"groups copy the accounts from there. If it is empty, this node's broker group keeps the accounts. Only " +
 			"config sync reads this setting.",
@@ -64,16 +72,16 @@ func WithDocs(docs map[string]string) map[string]string {
 	return all
 }
 
-// On reports whether callers are checked.
+// On reports whether there are accounts and ACLs.
 func (s *Section) On() bool { return s.Mode == Audit || s.Mode == Enforce }
 
 // Validate checks the keys and reads the key file from fsys; nil: from the system. Tokens travel to or from the
 // addresses, by TLS if encrypted is set. The error names the key.
 func (s *Section) Validate(fsys vfs.FS, encrypted bool, addresses ...string) error {
-	s.Mode = cmp.Or(s.Mode, Off)
+	s.Mode = cmp.Or(s.Mode, Protected)
 	switch {
-	case !nearest.Fold(&s.Mode, Off, Audit, Enforce):
-		return errdefs.Invalid("rights.mode", "%q is none of %s, %s, %s", s.Mode, Off, Audit, Enforce)
+	case !nearest.Fold(&s.Mode, Off, Protected, Audit, Enforce):
+		return errdefs.Invalid("rights.mode", "%q is none of %s, %s, %s, %s", s.Mode, Off, Protected, Audit, Enforce)
 	case s.On() && s.KeyFile == "":
 		return errdefs.Invalid("rights.keyFile", "is empty; rights.mode %s needs the cluster key", s.Mode).
 			WithRemedy("make one with `tandemctl rights keygen`, and give the same to every process")
@@ -83,10 +91,13 @@ func (s *Section) Validate(fsys vfs.FS, encrypted bool, addresses ...string) err
 	if err := cmp.Or(checkAddresses("rights.home", s.Home), checkAddresses("rights.source", s.Source)); err != nil {
 		return err
 	}
+	if _, err := rights.ParseSources(s.OpenTo...); err != nil {
+		return errdefs.As(err).WithField("rights.openTo")
+	}
 	if s.KeyFile == "" {
 		return nil
 	}
-	if _, err := s.readKeys(fsys); err != nil {
+	if _, err := s.readKeys(fsys); err != nil || !s.On() {
 		return err
 	}
 	for _, list := range [][]string{addresses, s.Home, s.Source} {
@@ -130,7 +141,10 @@ func (s *Section) readKeys(fsys vfs.FS) (*rights.Keys, error) {
 
 // keysIn takes the result of reading a key file.
 func keysIn(data []byte, err error) (*rights.Keys, error) {
-	if err != nil {
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, errdefs.Invalid("rights.keyFile", "cannot be read").Wrap(err).
+			WithRemedy("copy the cluster's key there; for a new cluster, make one with `tandemctl rights keygen FILE`")
+	} else if err != nil {
 		return nil, errdefs.Invalid("rights.keyFile", "cannot be read").Wrap(err)
 	}
 	return rights.ParseKeys(data)

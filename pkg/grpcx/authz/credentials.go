@@ -85,13 +85,9 @@ func addressOf(p *peer.Peer) netip.AddrPort {
 
 // callerOf returns who makes a call of Tandem's own gRPC.
 func (g *Guard) callerOf(ctx context.Context, method string) *Caller {
-	c := &Caller{g: g, method: method}
+	from := g.originOfCall(ctx)
+	c := &Caller{g: g, method: method, from: from.Address, far: from.Far}
 	values := metadata.ValueFromIncomingContext(ctx, grpcx.AuthorizationHeader)
-	if p, ok := peer.FromContext(ctx); ok && g.o.Source != nil {
-		c.from = g.o.Source(p.Addr)
-	} else if ok {
-		c.from = addressOf(p)
-	}
 	if len(values) == 0 {
 		_, state := PeerOf(ctx)
 		c.proof = ByConnection(state)

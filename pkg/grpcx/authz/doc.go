@@ -6,10 +6,11 @@
 //	call -> identity, Super, node -> decoded -> rights on the names in the request -> handler (From) -> was it checked?
 //
 // A Caller is who makes a call. Handlers get it by From, and other protocols make one by Guard.NewCaller. It follows
-// the document: after a change, its next check finds the account again. Where rights are off the Caller is nil, which
-// allows everything, and no handler is wrapped.
+// the document: after a change, its next check finds the account again. Where no rule is in question the Caller is
+// nil, which allows everything.
 //
-// In mode audit a denial is counted and logged, and the call is served. Without a document only nodes and root pass.
+// The default mode, Protected, has no accounts, but only the two built-in rules of protected.go. They hold in mode
+// audit too, where any other denial is counted and logged, and the call is served. Without a document only nodes and root pass.
 // A new document ends the streams that have lost their account, their secret or a right. Streams of nodes last until
 // one side ends them.
 //

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -34,6 +35,10 @@ type Options struct {
 	// Source returns the address that rules see for the remote address of a connection. If it is nil, they see the
 	// peer of the TCP connection.
 	Source func(remote net.Addr) netip.AddrPort
+	// Interfaces returns the machine's addresses, each with the prefix length of its subnet; nil: they are unknown.
+	Interfaces func() []netip.Prefix
+	// OpenAdminAPI says that no method of the admin API is reserved.
+	OpenAdminAPI bool
 	// SelfChecked are the full names of gRPC services whose handlers identify and check their callers themselves.
 	SelfChecked []string
 	Log         *slog.Logger         // nil: none
@@ -42,11 +47,12 @@ type Options struct {
 
 // Guard checks the callers of one service. All methods may be called concurrently.
 type Guard struct {
-	o        Options
-	enforces bool
-	state    atomic.Pointer[state]
-	audit    *auditLog
-	denials  *denials
+	o          Options
+	enforces   bool
+	neighbours *network.Neighbours // nil in mode Off
+	state      atomic.Pointer[state]
+	audit      *auditLog
+	denials    *denials
 	// delayed and refused count the calls that met a quota.
 	delayed, refused atomic.Int64
 
@@ -60,7 +66,7 @@ type Guard struct {
 // state is what the guard decides by. It never changes.
 type state struct {
 	keys     *rights.Keys     // nil: there is no key file
-	snapshot *rights.Snapshot // nil: rights are off
+	snapshot *rights.Snapshot // has no document where ACLs are off
 	quotas   map[string]*quota
 	replaced chan struct{} // closed when there is a newer state
 }
@@ -68,11 +74,11 @@ type state struct {
 // Open reads the key file and opens the audit file. The guard has no document yet.
 func Open(o Options) (*Guard, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler)).With(slog.String("component", "rights"))
-	o.Section.Mode = cmp.Or(o.Section.Mode, Off)
 	if err := o.Section.Validate(o.FS, true); err != nil {
 		return nil, err
 	}
-	g := &Guard{o: o, enforces: o.Section.Mode == Enforce, watches: map[*watch]struct{}{}, denials: newDenials()}
+	g := &Guard{o: o, watches: map[*watch]struct{}{}, denials: newDenials()}
+	g.enforces, g.neighbours = g.Mode() == Protected || g.Mode() == Enforce, o.Section.Neighbours(o.Interfaces)
 	g.audit = &auditLog{log: o.Log, service: o.Service}
 	first := &state{replaced: make(chan struct{})}
 	if o.Section.KeyFile != "" {
@@ -81,17 +87,16 @@ func Open(o Options) (*Guard, error) {
 			return nil, err
 		}
 	}
-	if !g.On() {
-		g.state.Store(first)
-		if err := g.audit.open(o.Section.AuditFile); err != nil { // The process starts all the same.
-			o.Log.Warn("the audit log goes to this log", slog.Any("error", err))
-		}
-		return g, g.measureMode()
-	}
 	first.snapshot = rights.Compile(nil, first.keys)
 	g.state.Store(first)
 	if err := g.measure(); err != nil {
 		return nil, err
+	}
+	if !g.On() {
+		if err := g.audit.open(o.Section.AuditFile); err != nil { // The process starts all the same.
+			o.Log.Warn("the audit log goes to this log", slog.Any("error", err))
+		}
+		return g, nil
 	}
 	if err := g.audit.open(o.Section.AuditFile); err != nil {
 		return nil, err
@@ -101,23 +106,18 @@ func Open(o Options) (*Guard, error) {
 
 const meterName = "github.com/tandemlog/tandem/pkg/grpcx/authz"
 
-func (g *Guard) measureMode() error {
+func (g *Guard) measure() error {
 	if g.o.Meters == nil {
 		return nil
 	}
-	set, mode := instrument.New(g.o.Meters.Meter(meterName)), slices.Index([]string{Off, Audit, Enforce}, g.Mode())
-	set.Gauge("tandem.rights.mode", "{mode}", "rights.mode: 0 for off, 1 for audit, and 2 for enforce.",
+	set, mode := instrument.New(g.o.Meters.Meter(meterName)), slices.Index([]string{Audit, Enforce}, g.Mode())+1
+	set.Gauge("tandem.rights.mode", "{mode}", "rights.mode: 0 for off and protected, 1 for audit, and 2 for enforce.",
 		func() int64 { return int64(mode) })
-	return set.Err()
-}
-
-func (g *Guard) measure() error {
-	if err := g.measureMode(); err != nil || g.o.Meters == nil {
-		return err
-	}
-	set := instrument.New(g.o.Meters.Meter(meterName))
 	set.Totals("tandem.rights.denials", "{denial}", "Denials; in mode audit, those that there would have been.",
 		func(observe instrument.Observe) { observe(g.denials.total.Load()) })
+	if !g.On() {
+		return set.Err()
+	}
 	set.Totals("tandem.rights.quota.delays", "{call}", "Calls that have waited for the quota of their account.",
 		func(observe instrument.Observe) { observe(g.delayed.Load()) })
 	set.Totals("tandem.rights.quota.refusals", "{call}", "Calls that were refused by the quota of their account.",
@@ -188,25 +188,20 @@ func (g *Guard) reloadKeys() {
 	}
 }
 
-// On reports whether callers are checked: the mode is Audit or Enforce.
+// On reports whether there are accounts and ACLs: the mode is Audit or Enforce.
 func (g *Guard) On() bool { return g.o.Section.On() }
 
-// Mode returns Off, Audit or Enforce.
+// Mode returns Off, Protected, Audit or Enforce.
 func (g *Guard) Mode() string { return g.o.Section.Mode }
 
 // Keys returns the present cluster keys; nil without a key file.
 func (g *Guard) Keys() *rights.Keys { return g.state.Load().keys }
 
-// Snapshot returns what the guard decides by at present; nil where rights are off.
+// Snapshot returns what the guard decides by at present.
 func (g *Guard) Snapshot() *rights.Snapshot { return g.state.Load().snapshot }
 
 // Document returns the document that was installed last, or nil. The caller must not change it.
-func (g *Guard) Document() *rights.Document {
-	if s := g.Snapshot(); s != nil {
-		return s.Document()
-	}
-	return nil
-}
+func (g *Guard) Document() *rights.Document { return g.Snapshot().Document() }
 
 // Changed returns a channel that is closed at the next change of the document or the keys. Get it before reading them.
 func (g *Guard) Changed() <-chan struct{} { return g.state.Load().replaced }
@@ -223,9 +218,9 @@ func (g *Guard) Install(d *rights.Document) {
 }
 
 func (g *Guard) replace(d *rights.Document, keys *rights.Keys) {
-	old, next := g.state.Load(), &state{keys: keys, replaced: make(chan struct{})}
+	old, next := g.state.Load(), &state{keys: keys, snapshot: rights.Compile(d, keys), replaced: make(chan struct{})}
 	if g.On() {
-		next.snapshot, next.quotas = rights.Compile(d, keys), quotasOf(d, old.quotas)
+		next.quotas = quotasOf(d, old.quotas)
 		if names := next.snapshot.Unreadable(); len(names) > 0 && !slices.Equal(names, old.snapshot.Unreadable()) {
 			g.o.Log.Warn("no key of rights.keyFile opens the secrets of some accounts; add the key that has sealed them",
 				slog.Int("accounts", len(names)), slog.String("first", names[0]))
@@ -254,9 +249,9 @@ func (g *Guard) problems() error {
 	return errors.Join(g.problem, g.problemWithKey)
 }
 
-// WarnIfOpen logs one line if rights are off and the listener can be reached from other machines.
+// WarnIfOpen logs one line in mode Off, if the listener can be reached from other machines.
 func (g *Guard) WarnIfOpen(listener net.Addr) {
-	if a, ok := listener.(*net.TCPAddr); ok && !g.On() && !a.IP.IsLoopback() {
+	if a, ok := listener.(*net.TCPAddr); ok && g.Mode() == Off && !a.IP.IsLoopback() {
 		g.o.Log.Warn("rights are off: every caller that reaches the port may read, write and administer; see rights.mode",
 			slog.String("listen", a.String()))
 	}

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -284,14 +283,14 @@ func TestKeysFollowTheirFile(t *testing.T) {
 		go func() { _ = p.Run(t.Context()) }()
 		p.Install(p.Cluster.Document(p.Account("app")))
 		sends := p.Credentials()
-		oldNode := p.NewCaller("/m", netip.AddrPort{}, "", authz.ByToken(sends.Token()))
+		oldNode := p.NewCaller("/m", authz.Origin{}, "", authz.ByToken(sends.Token()))
 		ofNode, stop := oldNode.Watch(t.Context())
 		defer stop()
 		ofLane, stop := oldNode.For(storagev1.LaneService_OpenReadLane_FullMethodName).Watch(t.Context())
 		defer stop()
 		ofPushes, stop := oldNode.For(storagev1.MessageService_FollowQueues_FullMethodName).Watch(t.Context())
 		defer stop()
-		ctx, stop := p.NewCaller("/m", netip.AddrPort{}, "", authz.ByToken(p.Cluster.Keys.RootToken())).Watch(t.Context())
+		ctx, stop := p.NewCaller("/m", authz.Origin{}, "", authz.ByToken(p.Cluster.Keys.RootToken())).Watch(t.Context())
 		defer stop()
 		write := func(text string) {
 			testkit.Must(t, os.WriteFile(p.KeyFile, []byte(text), 0o600))
@@ -310,7 +309,7 @@ func TestKeysFollowTheirFile(t *testing.T) {
 		is(t, "a node's stream", context.Cause(ofNode), nil)
 		is(t, "a node's read lane", context.Cause(ofLane), rights.ErrWrongKey)
 		is(t, "a node's stream of pushed records", context.Cause(ofPushes), rights.ErrWrongKey)
-		is(t, "a node's new call", p.NewCaller("/m", netip.AddrPort{}, "", authz.ByToken(p.Cluster.Keys.NodeToken())).Authenticate(), rights.ErrWrongKey)
+		is(t, "a node's new call", p.NewCaller("/m", authz.Origin{}, "", authz.ByToken(p.Cluster.Keys.NodeToken())).Authenticate(), rights.ErrWrongKey)
 		if s := p.Status(); s.GetUnreadableAccounts() != 2 || s.GetProblem() != "" {
 			t.Errorf("without the key of the secrets: %v", s)
 		}
@@ -347,7 +346,7 @@ func TestCertificateSelectsTheAccount(t *testing.T) {
 	p.tls = grpcx.TLS{CAFile: file}
 	is(t, "without a certificate", p.get(false, nil, "orders"), rights.ErrNoCredentials)
 	unverified := &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{DNSNames: []string{"shop"}}}}
-	is(t, "not verified", p.NewCaller("/m", netip.AddrPort{}, "", authz.ByConnection(unverified)).Authenticate(), rights.ErrNoCredentials)
+	is(t, "not verified", p.NewCaller("/m", authz.Origin{}, "", authz.ByConnection(unverified)).Authenticate(), rights.ErrNoCredentials)
 }
 
 func TestSection(t *testing.T) {

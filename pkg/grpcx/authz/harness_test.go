@@ -52,7 +52,7 @@ func open(t testing.TB, mode string) *process {
 
 func (p *process) caller(account string) *authz.Caller {
 	from := netip.MustParseAddrPort("10.0.0.7:4000")
-	return p.NewCaller("/m", from, account, authz.ByToken(rightstest.As(account).Token()))
+	return p.NewCaller("/m", authz.Origin{Address: from}, account, authz.ByToken(rightstest.As(account).Token()))
 }
 
 // lines returns the audit file.

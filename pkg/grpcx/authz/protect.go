@@ -20,7 +20,7 @@ import (
 // Errors of calls.
 var (
 	// ErrOff refuses a method that is about accounts.
-	ErrOff = errdefs.New(errdefs.FailedPrecondition, "RIGHTS_OFF", "rights are off in this process").
+	ErrOff = errdefs.New(errdefs.FailedPrecondition, "RIGHTS_OFF", "ACLs are off in this process").
 		WithRemedy("set rights.keyFile, and rights.mode to audit or enforce")
 	// ErrUnchecked takes the place of an answer for which no right was checked.
 	ErrUnchecked = errdefs.New(errdefs.Internal, "RIGHT_NOT_CHECKED",
@@ -36,6 +36,7 @@ type method struct {
 	Right
 	g         *Guard
 	name      string
+	reserved  bool // It needs its right in every mode but Off.
 	audited   bool
 	changes   bool // It is audited even where rights are off.
 	byRequest bool // a need names a field
@@ -80,13 +81,15 @@ func (g *Guard) method(service, name string) (*method, error) {
 	m.audited = m.administers() || desc.Input().Fields().ByName("validate_only") != nil
 	m.changes = m.audited && (!m.Super || desc.Input().Fields().ByName("validate_only") != nil ||
 		slices.Contains(changesBySuper, name))
+	m.reserved = m.isReserved()
+	m.audited = m.changes || m.audited && g.On()
 	m.byRequest = slices.ContainsFunc(m.Needs, func(n Need) bool { return len(n.Path) > 0 })
 	return m, err
 }
 
 func (m *method) caller(ctx context.Context) *Caller {
 	c := m.g.callerOf(ctx, m.name)
-	c.strict, c.level = m.Strict, m.level()
+	c.strict, c.level = m.Strict || m.reserved, m.level()
 	return c.begin()
 }
 
@@ -148,17 +151,19 @@ func (m *method) checkRequest(c *Caller, req any, hold bool) error {
 }
 
 func (m *method) unary(next grpc.MethodHandler) grpc.MethodHandler {
-	switch {
-	case !m.g.On() && m.Strict:
+	if !m.g.On() && m.Strict {
 		return func(any, context.Context, func(any) error, grpc.UnaryServerInterceptor) (any, error) {
 			return nil, grpcx.ToStatus(ErrOff)
 		}
-	case !m.g.On() && m.changes:
-		return m.onlyAuditUnary(next)
-	case !m.g.On():
-		return next
+	}
+	unchecked := next
+	if m.changes {
+		unchecked = m.onlyAuditUnary(next)
 	}
 	return func(srv any, ctx context.Context, decode func(any) error, outer grpc.UnaryServerInterceptor) (any, error) {
+		if !m.needsCaller(ctx) {
+			return unchecked(srv, ctx, decode, outer)
+		}
 		c := m.caller(ctx)
 		if err := m.admit(c, false); err != nil {
 			return nil, grpcx.ToStatus(err)
@@ -230,15 +235,17 @@ func (m *method) resources(req any) string {
 }
 
 func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
-	switch {
-	case !m.g.On() && m.Strict:
+	if !m.g.On() && m.Strict {
 		return func(any, grpc.ServerStream) error { return ErrOff }
-	case !m.g.On() && m.changes:
-		return m.onlyAuditStream(desc.Handler)
-	case !m.g.On():
-		return desc.Handler
+	}
+	unchecked := desc.Handler
+	if m.changes {
+		unchecked = m.onlyAuditStream(desc.Handler)
 	}
 	return func(srv any, ss grpc.ServerStream) error {
+		if !m.needsCaller(ss.Context()) {
+			return unchecked(srv, ss)
+		}
 		c := m.caller(ss.Context())
 		s := &stream{ServerStream: ss, m: m, c: c, ctx: NewContext(ss.Context(), c), oneRequest: !desc.ClientStreams}
 		if c.enforced() {

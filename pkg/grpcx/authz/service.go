@@ -24,7 +24,7 @@ func (g *Guard) Status() *authzv1.GuardStatus {
 	if err := g.problems(); err != nil {
 		out.Problem = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\n", "; "), "\uFFFD")
 	}
-	if s.snapshot != nil && s.snapshot.Document() != nil {
+	if s.snapshot.Document() != nil {
 		v := s.snapshot.Document().Version
 		out.Loaded, out.DocumentId, out.Epoch, out.Counter = true, v.ID, v.Epoch, v.Counter
 		out.UnreadableAccounts = int32(len(s.snapshot.Unreadable()))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
@@ -153,9 +154,10 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 		d.Inherit("storage.haAdvertise", "configsync.remoting.haServerAddr")
 	}
 	c.self = self
-	// Whoever reaches a loopback port also reaches config sync, so mqadmin gains no right there.
+	// Without a key, whoever reaches a loopback port may also administer config sync, so mqadmin gains no right there.
 	host, _, _ := net.SplitHostPort(c.Proxy.Listen) // the proxy names a wrong one
-	if isLoopback(host) && len(c.Proxy.Classic.Listen) == 0 && !c.Storage.TLS.RequireClientCert {
+	keyless := c.Proxy.Rights.KeyFile == "" || strings.EqualFold(c.Proxy.Rights.Mode, authz.Off)
+	if keyless && isLoopback(host) && len(c.Proxy.Classic.Listen) == 0 && !c.Storage.TLS.RequireClientCert {
 		d.Default("proxy.classic.allowAdmin", true, "proxy.listen")
 	}
 }

@@ -46,7 +46,7 @@ var addedDocs = map[string]string{
 	"proxy.autoCreateTopicEnable": "Unless you set it, it follows `storage.autoCreateTopicEnable` in a single " +
 		"node or with a broker.conf, and is otherwise false.",
 	"proxy.classic.allowAdmin": "Unless you set it, it is true only if `proxy.listen` is a loopback address, " +
-		"`proxy.classic.listen` is empty, and the storage demands no client certificates.",
+		"`proxy.classic.listen` is empty, and the broker demands no cluster key and no client certificates.",
 }
 
 var quotedKey = regexp.MustCompile("`[\\w.]+`")

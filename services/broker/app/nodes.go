@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // node is an entry of nodes: where the others reach a storage.
@@ -122,11 +123,8 @@ func thisMachine() (m machine) {
 	if u, err := user.Current(); err == nil && m.home == "" { // as under systemd
 		m.home = u.HomeDir
 	}
-	all, _ := net.InterfaceAddrs()
-	for _, a := range all {
-		if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-			m.addresses = append(m.addresses, prefix.Addr())
-		}
+	for _, prefix := range network.InterfaceAddresses() {
+		m.addresses = append(m.addresses, prefix.Addr())
 	}
 	return m
 }

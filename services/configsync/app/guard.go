@@ -34,13 +34,13 @@ func (c *Config) checkRights() error {
 		return errdefs.Invalid("remoting.legacyPeers", "is empty, so no slave can fetch the tables at remoting.listen").
 			WithRemedy("list the IP addresses of RocketMQ's slaves, or remove remoting.listen")
 	}
-	return nil
+	return c.Rights.CheckPeers(c.Advertise, slices.Concat(c.Peers, c.Standby, []string{c.Storage.Address})...)
 }
 
 func (a *app) openGuard() (err error) {
 	a.rights, err = authz.Open(authz.Options{
 		Section: a.cfg.Rights, Service: "configsync", Cluster: a.cfg.BrokerClusterName,
-		Log: a.env.Logger, Meters: a.env.MeterProvider, FS: a.env.Machine.FS,
+		Log: a.env.Logger, Meters: a.env.MeterProvider, FS: a.env.Machine.FS, Interfaces: a.env.Machine.Addresses,
 	})
 	if err == nil {
 		a.env.Defer("guard", func(error) error { return a.rights.Close() })

@@ -1,16 +1,25 @@
 package app
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-func (c *Config) checkRights() error { return c.Rights.Validate(c.FS, authz.Encrypts(c.TLS), c.Listen) }
+func (c *Config) checkRights() error {
+	if err := c.Rights.Validate(c.FS, authz.Encrypts(c.TLS), c.Listen); err != nil {
+		return err
+	}
+	return c.Rights.CheckPeers(c.members[raft.NodeID(c.SelfID)], slices.Sorted(maps.Values(c.members))...)
+}
 
 func (a *app) openGuard() (err error) {
 	a.rights, err = authz.Open(authz.Options{
 		Section: a.cfg.Rights, Service: "ledger", Ledger: a.cfg.Group, Log: a.env.Logger, Meters: a.env.MeterProvider,
-		FS: a.env.Machine.FS,
+		FS: a.env.Machine.FS, Interfaces: a.env.Machine.Addresses,
 	})
 	if err == nil {
 		a.env.Defer("guard", func(error) error { return a.rights.Close() })

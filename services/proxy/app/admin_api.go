@@ -60,9 +60,12 @@ func (c *Config) adminRefusal(risk string) error {
 		return adminapi.ErrOff.WithRemedy("ask another proxy, or change %s", setting)
 	case c.AdminAPI == adminOn || risk == "":
 		return nil
+	case c.Rights.Mode != authz.Off && c.Rights.KeyFile != "": // Changes need the key, as they do at the nodes.
+		return nil
 	}
-	return adminapi.ErrOff.WithMsg("the admin API is off, because this proxy enforces no ACLs and %s", risk).
-		WithRemedy("set rights.mode to enforce, or set %s to on if every caller may administer the cluster", setting)
+	return adminapi.ErrOff.WithMsg("the admin API is off, because this proxy asks for no cluster key and %s", risk).
+		WithRemedy("set rights.keyFile and a rights.mode other than off, or set %s to on if every caller may "+
+			"administer the cluster", setting)
 }
 
 // adminRegistrar returns where the services of the admin API are registered, and warns if they are open to everybody.
@@ -72,7 +75,7 @@ func adminRegistrar(
 	risk := c.adminRisk(ports)
 	if c.AdminAPI == adminOn && risk != "" {
 		env.Logger.Warn("adminAPI is on and ACLs are not enforced: every client of this proxy may administer the cluster",
-			slog.String("risk", risk), slog.String("remedy", "set rights.mode to enforce"))
+			slog.String("risk", risk), slog.String("remedy", "remove the setting, and give administrators the cluster key"))
 	}
 	return access.AdminRegistrar{Server: server, RefuseAllWith: c.adminRefusal(risk)}
 }

@@ -31,9 +31,9 @@ var docs = groupKeys.WithDocs(authz.WithDocs(map[string]string{
 		"the time that your load balancer needs to notice. The maximum is one third of the time that the proxy has " +
 		"to stop.",
 	"adminAPI": "Whether the proxy serves the gRPC admin API to its clients: auto, on or off. With auto, it does if " +
-		"it enforces ACLs. It also does if all its client ports are on loopback and it has no cluster key, no client " +
-		"certificate and no trusted balancer. With on and without enforced ACLs, every client may administer the " +
-		"cluster and read its messages, even if the nodes enforce ACLs.",
+		"it has the cluster key, unless `rights.mode` is off. Without a key, it does if all its client ports are on " +
+		"loopback and it has no client certificate and no trusted balancer. With on and without enforced ACLs, every " +
+		"client may administer the cluster without credentials, even if the nodes enforce ACLs.",
 	"classic.listen": "Further addresses on which the proxy serves classic clients, such as port 9876. An entry of " +
 		"the form NAME/host:port serves only the broker group NAME.",
 	"classic.advertise": "The broker addresses that classic clients get in their routes, as host:port or " +

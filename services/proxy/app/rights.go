@@ -28,7 +28,8 @@ func (c *Config) checkRights() (err error) {
 		nodes = slices.Concat(nodes, b.Storages, b.ConfigSyncs)
 	}
 	return cmp.Or(namingTLS(c.Rights.Validate(c.FS, c.TLS.CertFile != "", ports...), "tls.certFile and tls.keyFile"),
-		namingTLS(c.Rights.Validate(c.FS, c.BrokerTLS.tls().Enabled(), nodes...), "brokerTls"))
+		namingTLS(c.Rights.Validate(c.FS, c.BrokerTLS.tls().Enabled(), nodes...), "brokerTls"),
+		c.Rights.CheckPeers(c.Listen, nodes...))
 }
 
 // namingTLS says which of the proxy's two sections for TLS a refusal of plain text is about.
@@ -44,6 +45,7 @@ func openGate(c *Config, env *service.Env) (*access.Gate, error) {
 	guard, err := authz.Open(authz.Options{
 		Section: c.Rights, Service: "proxy", Cluster: c.Classic.ClusterName, Log: env.Logger, Meters: env.MeterProvider,
 		SelfChecked: []string{v2.MessagingService_ServiceDesc.ServiceName}, FS: env.Machine.FS,
+		Interfaces: env.Machine.Addresses, OpenAdminAPI: c.AdminAPI == adminOn,
 		Source: gate.ClientAddr, NodeClusters: func() []string { return gate.NodeClusterNames() },
 	})
 	if err != nil {
@@ -56,7 +58,7 @@ func openGate(c *Config, env *service.Env) (*access.Gate, error) {
 
 // warnIfOpen logs one line if rights are off and one of the ports can be reached from other machines.
 func warnIfOpen(c *Config, env *service.Env, main []net.Listener, others []classicPort) {
-	if c.Rights.On() || c.TLS.RequireClientCert {
+	if c.Rights.Mode != authz.Off || c.TLS.RequireClientCert {
 		return
 	}
 	for _, ln := range allPorts(main, others) {

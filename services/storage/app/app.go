@@ -444,7 +444,7 @@ func (a *app) openServer() error {
 	a.repairer = repairer
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
 		Log: commitlog.IntactBackground{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
-		Operator: a.role, Sites: a.role.Sites(),
+		Guard: a.rights, Operator: a.role, Sites: a.role.Sites(),
 		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status,
 		Settings:     a.cfg.groupSettings(),
 		Watched:      a.configLink.OnRoleWatcherChange,

@@ -1,6 +1,8 @@
 package app
 
 import (
+	"slices"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
@@ -14,13 +16,20 @@ func (c *Config) checkRights() error {
 		return errdefs.Invalid("ha.legacyPeers", "is empty, so ha.legacySlaves lets no slave read the log").
 			WithRemedy("list the IP addresses of RocketMQ's slaves, or set ha.legacySlaves to false")
 	}
-	return nil
+	if c.WitnessOnly() {
+		return c.Rights.CheckCallers(c.Listen)
+	}
+	peers := slices.Concat(c.HA.Peers, c.HA.Standby, []string{c.HA.Witness, c.ConfigSync.Address})
+	if !c.Master.Legacy {
+		peers = append(peers, c.Master.Address)
+	}
+	return c.Rights.CheckPeers(c.Advertise, peers...)
 }
 
 func (a *app) openGuard() (err error) {
 	a.rights, err = authz.Open(authz.Options{
 		Section: a.cfg.Rights, Service: "storage", Cluster: a.cfg.BrokerClusterName,
-		Log: a.env.Logger, Meters: a.env.MeterProvider, FS: a.env.Machine.FS,
+		Log: a.env.Logger, Meters: a.env.MeterProvider, FS: a.env.Machine.FS, Interfaces: a.env.Machine.Addresses,
 	})
 	if err == nil {
 		a.env.Defer("guard", func(error) error { return a.rights.Close() })

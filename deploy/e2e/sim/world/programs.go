@@ -146,11 +146,11 @@ func (w *World) broker(g *Group, place int) program {
 	return w.brokerWith(keys...)
 }
 
-// rightsKeys switch rights on, if the cluster has them. The further keys get the addresses of the accounts' home, which
-// is the first broker group.
+// rightsKeys name the cluster key, and switch ACLs on if the cluster has them. The further keys then get the addresses
+// of the accounts' home, which is the first broker group.
 func (w *World) rightsKeys(further ...string) []string {
 	if !w.Rights {
-		return nil
+		return []string{key("rights.keyFile", keyFile)}
 	}
 	keys := []string{"mode=enforce", key("keyFile", keyFile), "allowPlainText=true"}
 	for _, name := range further {
@@ -272,7 +272,6 @@ func (w *World) proxyKeys(m *Machine) []string {
 		classic = append(classic, fmt.Sprint(g.Name, "/0.0.0.0:", firstClassicPort+i))
 	}
 	keys := []string{key("storages", strings.Join(storages, ",")), key("configsyncs", strings.Join(configSyncs, ","))}
-	keys = append(keys, "adminAPI=on")
 	if w.LocalRoutes {
 		keys = append(keys, "classic.routes=local")
 	}

@@ -2,7 +2,6 @@ package accounts
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -188,5 +187,5 @@ func (k *Service) sealedWithOtherKey() bool {
 // auditCaller is this node as the audit log names it.
 func (k *Service) auditCaller() *authz.Caller {
 	proof := authz.ByToken(k.guard.Keys().NodeToken())
-	return k.guard.NewCaller("upkeep", netip.AddrPort{}, rights.NodeName, proof).Strict()
+	return k.guard.NewCaller("upkeep", authz.Origin{}, rights.NodeName, proof).Strict()
 }

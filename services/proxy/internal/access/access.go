@@ -35,21 +35,22 @@ type Gate struct {
 // EnforcesACLs reports whether denied requests fail.
 func (g *Gate) EnforcesACLs() bool { return g.Mode() == authz.Enforce }
 
-// Authenticator authenticates the requests of one client connection. It is nil where rights are off. Its methods may be
-// called concurrently.
+// Authenticator authenticates the requests of one client connection. It is nil if they need no check. Its methods may
+// be called concurrently.
 type Authenticator struct {
 	gate            *Gate
-	clientAddr      netip.AddrPort
+	origin          authz.Origin
 	proofIfUnsigned authz.Proof
 	verifier        signatureVerifier
 }
 
 // NewAuthenticator returns the authenticator for a new connection. The state is nil without TLS.
 func (g *Gate) NewAuthenticator(remote net.Addr, state *tls.ConnectionState) *Authenticator {
-	if !g.On() {
+	origin := g.OriginOf(g.ClientAddr(remote), state)
+	if g.Ignores(origin) {
 		return nil
 	}
-	return &Authenticator{gate: g, clientAddr: g.ClientAddr(remote), proofIfUnsigned: authz.ByConnection(state)}
+	return &Authenticator{gate: g, origin: origin, proofIfUnsigned: authz.ByConnection(state)}
 }
 
 // ClientAddr returns the address of a connection's client. A PROXY header counts only if a trusted balancer sent it.
@@ -64,7 +65,7 @@ func (g *Gate) ClientAddr(remote net.Addr) netip.AddrPort {
 // AccountOrHost identifies a caller of Tandem's own gRPC by its account, or else by its IP address.
 func (g *Gate) AccountOrHost(ctx context.Context) string {
 	name := authz.From(ctx).Name()
-	if p, ok := peer.FromContext(ctx); ok && (name == "" || name == rights.Anonymous) {
+	if p, ok := peer.FromContext(ctx); ok && (name == "" || name == rights.Anonymous || !g.On()) {
 		return "/" + g.ClientAddr(p.Addr).Addr().String() // No account has a slash.
 	}
 	return name
@@ -149,10 +150,10 @@ func (p *Authenticator) callerBySignature(method string, signed *signedRequest, 
 }
 
 func (p *Authenticator) newCaller(method, claimed string, proof authz.Proof) Caller {
-	return Caller{p.gate.NewCaller(method, p.clientAddr, claimed, proof), p.gate, claimed}
+	return Caller{p.gate.NewCaller(method, p.origin, claimed, proof), p.gate, claimed}
 }
 
-// Caller is who makes a request. The zero value serves a proxy whose rights are off, and may do everything.
+// Caller is who makes a request. The zero value is for a request that needs no check, and may do everything.
 type Caller struct {
 	*authz.Caller
 	gate      *Gate

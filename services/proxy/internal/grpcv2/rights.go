@@ -137,18 +137,15 @@ func checkSend(who access.Caller, r *v2.SendMessageRequest) error {
 
 // identify returns ctx with the caller of a call, unless it has one.
 func (s *Server) identify(ctx context.Context, method string) (context.Context, access.Caller) {
-	if !s.core.Gate.On() {
-		return ctx, access.Caller{}
-	}
-	if who := access.CallerFrom(ctx); who.Caller != nil {
-		return ctx, who
-	}
 	conn := connectionOf(ctx)
 	conn.met.Do(func() {
 		p, _ := peer.FromContext(ctx) // gRPC gives each call one
 		_, state := authz.PeerOf(ctx)
 		conn.peer = s.core.Gate.NewAuthenticator(p.Addr, state)
 	})
+	if who := access.CallerFrom(ctx); conn.peer == nil || who.Caller != nil {
+		return ctx, who
+	}
 	who := conn.peer.GRPCCaller(method, header(ctx, grpcx.AuthorizationHeader), header(ctx, "x-mq-date-time"))
 	return access.NewContext(ctx, who), who
 }

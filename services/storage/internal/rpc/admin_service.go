@@ -33,6 +33,7 @@ type Flusher interface {
 type Admin struct {
 	storagev1.UnimplementedStorageAdminServiceServer
 
+	Guard    *authz.Guard
 	Log      RawLog
 	Flusher  Flusher
 	Operator Operator
@@ -78,7 +79,8 @@ func (s *Admin) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.Serve
 	}
 	nextRole := func() <-chan struct{} { return nil }
 	if addr := req.GetConfigSyncAddress(); addr != "" && s.Watched != nil {
-		if err := authz.From(stream.Context()).CheckNode(); err != nil { // the storage will dial it, with its token
+		// The storage will dial that address, with its token.
+		if err := s.Guard.CheckNode(stream.Context(), storagev1.StorageAdminService_WatchStatus_FullMethodName); err != nil {
 			return err
 		}
 		if err := identity.CheckAddress("config_sync_address", addr); err != nil {

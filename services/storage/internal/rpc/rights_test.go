@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"net/netip"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -40,7 +39,7 @@ func TestStatusNamesOnlyDamagedTopicsThatTheCallerMaySee(t *testing.T) {
 		return &storagev1.StatusResponse{Damage: &storagev1.KnownDamage{Places: []*storagev1.DamagedPlace{{Unit: unit}, {}}}}
 	}}
 	for account, want := range map[string]string{"shop": "(a topic)/0 unit 7", "hr": unit, "watcher": unit} {
-		who := guard.NewCaller("test", netip.AddrPort{}, account, authz.ByToken(rightstest.As(account).Token()))
+		who := guard.NewCaller("test", authz.Origin{}, account, authz.ByToken(rightstest.As(account).Token()))
 		stream := &firstStatus{ctx: authz.NewContext(t.Context(), who)}
 		_ = admin.WatchStatus(&storagev1.WatchStatusRequest{}, stream)
 		asked, _ := admin.Status(stream.ctx, nil)

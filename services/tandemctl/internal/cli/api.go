@@ -180,6 +180,6 @@ func nodesOfLayout(l *adminv1.GetLayoutResponse) (all []string) {
 func (a *app) adviseOfAdminAPI(err error) {
 	if a.apiOff && errdefs.ReasonOf(err) == grpcx.ReasonUnreachable {
 		a.advise("The proxy's admin API is off, so the nodes were called directly. If this machine reaches only the " +
-			"proxy, enforce ACLs there or set its `adminAPI` to on.")
+			"proxy, give it the cluster key or set its `adminAPI` to on.")
 	}
 }
