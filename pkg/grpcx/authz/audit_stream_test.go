@@ -9,17 +9,24 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // readyStream always has a request.
-type readyStream struct{ grpc.ServerStream }
+type readyStream struct {
+	grpc.ServerStream
+	token string
+}
 
 func (readyStream) RecvMsg(any) error { return nil }
 
-func (readyStream) Context() context.Context {
-	return metadata.NewIncomingContext(context.Background(), nil)
+func (readyStream) End(error) {}
+
+func (s readyStream) Context() context.Context {
+	return metadata.NewIncomingContext(context.Background(),
+		metadata.Pairs(grpcx.AuthorizationHeader, grpcx.BearerPrefix+s.token))
 }
 
 // The race detector is the second judge of this test.
@@ -38,7 +45,7 @@ func TestAStreamIsAuditedWhileItsReceiverStillRuns(t *testing.T) {
 		}},
 	})
 	testkit.Must(t, err)
-	testkit.Must(t, protected.Streams[0].Handler(nil, readyStream{}))
+	testkit.Must(t, protected.Streams[0].Handler(nil, readyStream{token: p.Cluster.Keys.NodeToken()}))
 	if len(p.lines()) == 0 {
 		t.Error("the call has no line in the audit file")
 	}

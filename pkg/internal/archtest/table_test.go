@@ -67,7 +67,7 @@ func table() map[string]string {
 		"pkg/service/outlet":                    "",
 		"pkg/service/ballast":                   "",
 		"services/internal/process/checkargs":   "",
-		"pkg/service/servicetest":               "service spawn telemetry testkit",
+		"pkg/service/servicetest":               "network service spawn telemetry testkit",
 		"pkg/client":                            "network packedbatch client/roster client/internal/nodes client/internal/attempt client/internal/share client/internal/stream client/internal/watchdog grpcx gen backoff rocketmq rocketmq/record",
 		"pkg/human":                             "client/config gen",
 		"pkg/client/admin":                      "grpcx/authz rights network nearest receipt rocketmq/compression rocketmq/record client client/admin/diagnosis client/config client/coordinator client/ledger client/internal/nodes statusdelta human rocketmq grpcx backoff version gen",

@@ -279,7 +279,7 @@ func (x *Table) call(t *testing.T, conn grpc.ClientConnInterface, r *row, token 
 	ctx, cancel := context.WithTimeout(withToken(t.Context(), token), testkit.Patience)
 	defer cancel()
 	resp := newMessage(t, r.desc.Output()).Interface()
-	err := grpcx.FromStatus(invoke(ctx, conn, r.desc, x.request(t, r), resp))
+	err := grpcx.FromStatus(invoke(ctx, conn, r.desc, string(r.desc.Name()), x.request(t, r), resp))
 	detail = prototext.Format(resp)
 	if err != nil {
 		detail = err.Error()
@@ -301,8 +301,10 @@ func (x *Table) call(t *testing.T, conn grpc.ClientConnInterface, r *row, token 
 	return passed, detail
 }
 
-func invoke(ctx context.Context, conn grpc.ClientConnInterface, m protoreflect.MethodDescriptor, req, resp any) error {
-	path := "/" + string(m.Parent().FullName()) + "/" + string(m.Name())
+func invoke(
+	ctx context.Context, conn grpc.ClientConnInterface, m protoreflect.MethodDescriptor, name string, req, resp any,
+) error {
+	path := "/" + string(m.Parent().FullName()) + "/" + name
 	if !m.IsStreamingServer() && !m.IsStreamingClient() {
 		return conn.Invoke(ctx, path, req, resp)
 	}

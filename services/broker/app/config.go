@@ -60,6 +60,7 @@ func (c *Config) Validate() error {
 	c.ShutdownTimeout = cmp.Or(c.ShutdownTimeout, defaultShutdown)
 	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.ShutdownTimeout / parts, FS: c.FS}
 	c.Storage.Common, c.ConfigSync.Common, c.Proxy.Common = common, common, common
+	c.Proxy.NoteOwnNode(c.Storage.Advertise)
 	err := cmp.Or(c.Archive.Validate(), inSection("storage", c.Storage.Validate()))
 	if !c.Storage.WitnessOnly() {
 		err = cmp.Or(err, inSection("configsync", c.ConfigSync.Validate()), inSection("proxy", c.Proxy.Validate()),
@@ -72,6 +73,9 @@ func (c *Config) Validate() error {
 // inSection makes the key that an error of a service names one of the broker's.
 func inSection(section string, err error) error {
 	if e, ok := err.(*errdefs.Error); ok && e.Field != "" { //nolint:errorlint // what wraps one has its text already
+		if e.Field == "rights.keyFile" { // The services inherit it.
+			return e
+		}
 		return e.WithField(section + "." + e.Field)
 	}
 	return err

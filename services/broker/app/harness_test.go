@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 )
 
 // childVar makes the test binary the broker itself.
@@ -42,8 +43,18 @@ type loaded struct {
 	err   error
 }
 
-// load reads text as the file of that name; without a name there is no file.
+// load reads text as the file of that name; without a name there is no file. As an operator would, it adds a cluster
+// key if the broker asks for one.
 func load(t testing.TB, name, text string, sets ...string) loaded {
+	t.Helper()
+	l := loadAsGiven(t, name, text, sets...)
+	if l.err != nil && strings.Contains(l.err.Error(), "need the cluster key") {
+		return loadAsGiven(t, name, text, append(sets, "rights.keyFile="+rightstest.New(t).KeyFile)...)
+	}
+	return l
+}
+
+func loadAsGiven(t testing.TB, name, text string, sets ...string) loaded {
 	t.Helper()
 	if name != "" {
 		name = write(t, name, text)

@@ -372,7 +372,7 @@ func TestRightsSectionReachesAllParts(t *testing.T) {
 	key := "rights.keyFile=" + rightstest.New(t).KeyFile
 	load(t, "", "", "rights.mode=audit", key, "proxy.rights.mode=enforce").
 		has(t, "storage.rights.mode=audit", "configsync.rights.mode=audit", "proxy.rights.mode=enforce")
-	load(t, "", "", "proxy.rights.mode=enforce", key).refuses(t, "rights.mode", "off in storage")
+	load(t, "", "", "proxy.rights.mode=enforce", key).refuses(t, "rights.mode", "protected in storage")
 	load(t, "", "", "storage.ha.legacySlaves=true").refuses(t, "storage.ha.legacyPeers", "read the log")
 	load(t, "", "", "configsync.remoting.listen=127.0.0.1:10931").
 		refuses(t, "configsync.remoting.legacyPeers", "fetch the tables")

@@ -3,6 +3,8 @@ package app
 import (
 	"context"
 	"errors"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 )
@@ -137,5 +141,32 @@ func TestRightsLeastGrantsOfTheGoClient(t *testing.T) {
 			errors.Is(byStream, ledger.ErrAppendUnknown) {
 			t.Errorf("%s: append %v, stream %v, get %v", name, byCall, byStream, read)
 		}
+	}
+}
+
+func TestDefaultsAreClosedToStrangers(t *testing.T) {
+	t.Parallel()
+	for name, stranger := range rightstest.Strangers() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := *newGroup(t, 1)[0].cfg
+			if stranger.HasKey {
+				cfg.Rights.KeyFile = rightstest.New(t).KeyFile
+			}
+			testkit.Must(t, cfg.Validate())
+			cfg.Telemetry.LogWriter = io.Discard
+			running, err := servicetest.Serve("ledger", cfg.Common, func(env *service.Env) ([]service.Actor, error) {
+				env.Machine.Network = servicetest.CalledFrom(stranger.Address)
+				return Spec("").Build(t.Context(), &cfg, env)
+			})
+			testkit.Must(t, err)
+			defer func() { testkit.Must(t, running.Stop()) }()
+			walked := stranger.Walk(t, servicetest.Dial(t, cfg.Listen))
+			for _, m := range rightstest.Methods() {
+				if m.ParentFile().Package() == "tandem.ledger.v1" && !slices.Contains(walked, string(m.FullName())) {
+					t.Errorf("the ledger lacks %s", m.FullName())
+				}
+			}
+		})
 	}
 }

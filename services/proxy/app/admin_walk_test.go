@@ -97,14 +97,16 @@ func TestTheAdminAPIOpensNoDoor(t *testing.T) {
 		for _, user := range weak {
 			user.expectNoAccess(method, request, walkBody, walkNamed, walkUnnamed)
 		}
-		audit.by(admin.account).adminFails(method, request, "ADMIN_API_OFF")
+		if isAdminChange(method) { // The way to ACLs opens no change.
+			audit.adminFails(method, request, "NO_CREDENTIALS")
+			audit.by(excluded.account).expectNoAccess(method, request)
+		}
 		if m.Parent().Name() == "AccountService" {
 			off.adminFails(method, request, "RIGHTS_OFF")
 			auditOn.adminFails(method, request, "NO_CREDENTIALS")
 			auditOn.by(excluded.account).expectNoAccess(method, request, walkNamed, walkUnnamed)
 		} else {
 			off.adminFails(method, request, "ADMIN_API_OFF")
-			audit.adminFails(method, request, "ADMIN_API_OFF")
 		}
 	}
 	for _, method := range []string{"UpdateTopic", "UpdateConsumerGroup"} { // The right to update does not create.

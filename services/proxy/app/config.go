@@ -51,6 +51,7 @@ type Config struct {
 
 	brokers   []route.Addresses // Storages and ConfigSyncs, grouped by Validate
 	balancers []netip.Prefix    // TrustedBalancers
+	ownNode   string            `yaml:"-"` // see NoteOwnNode
 }
 
 // PortTLS is for the clients' port. It has no mode, because allowPlainText says that.

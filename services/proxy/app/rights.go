@@ -29,8 +29,11 @@ func (c *Config) checkRights() (err error) {
 	}
 	return cmp.Or(namingTLS(c.Rights.Validate(c.FS, c.TLS.CertFile != "", ports...), "tls.certFile and tls.keyFile"),
 		namingTLS(c.Rights.Validate(c.FS, c.BrokerTLS.tls().Enabled(), nodes...), "brokerTls"),
-		c.Rights.CheckPeers(c.Listen, nodes...))
+		c.Rights.CheckPeers(cmp.Or(c.ownNode, c.Listen), nodes...))
 }
+
+// NoteOwnNode tells Validate the address of the node in the proxy's process, which it calls without a cluster key too.
+func (c *Config) NoteOwnNode(addr string) { c.ownNode = addr }
 
 // namingTLS says which of the proxy's two sections for TLS a refusal of plain text is about.
 func namingTLS(err error, keys string) error {

@@ -1,0 +1,162 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
+)
+
+// TestDefaultsAreClosedToStrangers tries each gRPC method, each classic request and both raw TCP protocols without
+// credentials. The debug port has its walk beside its code, and the ledger in its own tests.
+func TestDefaultsAreClosedToStrangers(t *testing.T) {
+	t.Parallel()
+	for name, stranger := range rightstest.Strangers() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := serveTo(t, stranger)
+			var walked []string
+			for _, addr := range []string{c.Storage.Listen, c.ConfigSync.Listen, c.Proxy.Listen} {
+				walked = append(walked, stranger.Walk(t, servicetest.Dial(t, onLoopback(addr)))...)
+			}
+			for _, m := range slices.DeleteFunc(rightstest.Methods(), ofLedger) {
+				if !slices.Contains(walked, string(m.FullName())) {
+					t.Errorf("no port has %s", m.FullName())
+				}
+			}
+			walkClassicRequests(t, stranger, onLoopback(c.Proxy.Listen))
+			expectNoAnswer(t, c.Storage.HAListen, string(make([]byte, 8))) // as a slave of RocketMQ begins
+			expectNoAnswer(t, c.Storage.Listen, "\x01TLANE\x00\x01"+string(make([]byte, 16)))
+
+			// The storage would call that address, with its token.
+			admin := storagev1.NewStorageAdminServiceClient(servicetest.Dial(t, c.Storage.Listen))
+			watch := need(admin.WatchStatus(t.Context(), &storagev1.WatchStatusRequest{ConfigSyncAddress: "127.0.0.1:1"}))(t)
+			if err := grpcx.FromStatus(errorOf(watch.Recv())); errdefs.ClassOf(err) != errdefs.Unauthenticated {
+				t.Errorf("a watch as config sync: %v", err)
+			}
+		})
+	}
+}
+
+// serveTo starts a broker that has one message, and sees all its connections as the stranger's.
+func serveTo(t *testing.T, stranger rightstest.Stranger) *Config {
+	t.Helper()
+	_, port, _ := net.SplitHostPort(servicetest.FreeAddr(t))
+	sets := []string{
+		"storage.listen=" + freeNodes(t, 1)[0], "proxy.listen=0.0.0.0:" + port, "storePathRootDir=" + t.TempDir(),
+		"telemetry.debugListen=127.0.0.1:0", "storage.mappedFileSizeCommitLog=1MiB", "storage.maxMessageSize=128KiB",
+		"storage.mappedFileSizeConsumeQueue=2000",
+	}
+	keys, inside := rightstest.New(t), servicetest.CalledFrom(stranger.Address)
+	if stranger.HasKey {
+		sets = append(sets, "rights.keyFile="+keys.KeyFile)
+	}
+	l := load(t, "", "", sets...)
+	l.has(t)
+	c := l.Config
+	c.Telemetry.LogWriter = io.Discard
+	running := need(servicetest.Serve("broker", c.Common, func(env *service.Env) ([]service.Actor, error) {
+		env.Machine.Network = inside
+		return Spec("").Build(t.Context(), c, env)
+	}))(t)
+	t.Cleanup(func() { testkit.Must(t, running.Stop()) })
+	own := closing(t, need(client.Dial(t.Context(), client.Options{
+		Addresses: []string{c.Storage.Advertise}, Network: inside,
+	}))(t))
+	need(own.Producer(client.ProducerOptions{}).Put(t.Context(), messageTo("orders")))(t)
+	return c
+}
+
+func onLoopback(addr string) string { return strings.Replace(addr, "0.0.0.0", "127.0.0.1", 1) }
+
+// walkClassicRequests takes the supported requests from the page that is generated from the proxy's table.
+func walkClassicRequests(t *testing.T, stranger rightstest.Stranger, addr string) {
+	t.Helper()
+	page := need(os.ReadFile(filepath.Join(testkit.ModuleRoot(t), "deploy/docs/reference/classic-requests.md")))(t)
+	supported, _, _ := strings.Cut(string(page), "## Not supported")
+	requests := regexp.MustCompile(`[|>] (\d+) (\w+)`).FindAllStringSubmatch(supported, -1)
+	if len(requests) < 50 {
+		t.Fatalf("the page has only %d requests", len(requests))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	conn := closing(t, need(remoting.Connect(ctx, (&net.Dialer{}).DialContext, addr, 1<<20))(t))
+	for _, r := range requests {
+		code := need(strconv.ParseInt(r[1], 10, 32))(t)
+		_, _, err := conn.Call(ctx, int32(code), map[string]string{"topic": "orders", "consumerGroup": "shop"}, []byte("{}"))
+		if err != nil && !errors.Is(err, remoting.ErrRefused) {
+			t.Fatalf("%s: %v", r[2], err)
+		}
+		refused := err != nil && errdefs.As(err).Meta["code"] == strconv.Itoa(remoting.NoPermission)
+		if refused == stranger.MayCall(t, "classic."+r[2]) {
+			t.Errorf("classic.%s is refused: %t; the answer: %v", r[2], refused, err)
+		}
+	}
+}
+
+// expectNoAnswer sends the opening of a raw protocol, and expects that the server ends the connection without a byte.
+func expectNoAnswer(t *testing.T, addr, opening string) {
+	t.Helper()
+	conn := closing(t, need((&net.Dialer{}).DialContext(t.Context(), "tcp", addr))(t))
+	testkit.Must(t, conn.SetDeadline(time.Now().Add(testkit.Patience)))
+	need(io.WriteString(conn, opening))(t)
+	if answer, err := io.ReadAll(conn); len(answer) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("%s answers %q with %q: %v", addr, opening, answer, err)
+	}
+}
+
+func TestTheKeyOpensWhatIsClosed(t *testing.T) {
+	t.Parallel()
+	c := serveTo(t, rightstest.Strangers()["the internet"])
+	keys := need(authz.ReadKeys(c.Rights.KeyFile))(t)
+	for want, as := range map[error]grpcx.Credentials{
+		nil: authz.Root(keys), rights.ErrWrongKey: authz.Root(rightstest.New(t).Keys), authz.ErrAddress: rightstest.As("app"),
+	} {
+		conn := closing(t, need(grpcx.Dial("dns:///"+c.Storage.Listen, grpcx.ClientOptions{Credentials: as}))(t))
+		admin := storagev1.NewStorageAdminServiceClient(conn)
+		if _, err := admin.Status(t.Context(), &storagev1.StatusRequest{}); !errors.Is(err, want) {
+			t.Errorf("the status: %v, want %v", err, want)
+		}
+		if _, err := admin.FlushNow(t.Context(), &storagev1.FlushNowRequest{}); (err == nil) != (want == nil) {
+			t.Errorf("a flush: %v, want %v", err, want)
+		}
+	}
+}
+
+func TestPeersOnOtherMachinesNeedTheKey(t *testing.T) {
+	t.Parallel()
+	const refusal = "rights.keyFile"
+	for sets, want := range map[string]string{
+		"nodes=mq-0,mq-1,mq-2 node=mq-0":                                             refusal,
+		"nodes=mq-0 standby=dr-0 node=mq-0":                                          refusal,
+		"nodes=mq-0,mq-1,mq-2 node=mq-0 rights.mode=off":                             "",
+		"nodes=mq-0,mq-1,mq-2 node=mq-0 rights.keyFile=" + rightstest.New(t).KeyFile: "",
+		"nodes=mq-0 node=mq-0":                                                       "",
+		"nodes=127.0.0.1:10911,127.0.0.1:11911 node=127.0.0.1:10911":                 "",
+	} {
+		err := loadAsGiven(t, "", "", strings.Fields(sets)...).err
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), "tandemctl rights keygen") {
+			t.Errorf("%s: %v", sets, err)
+		}
+	}
+}
