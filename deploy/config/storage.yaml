@@ -334,12 +334,18 @@ tls:
   # an empty value, a node that has a certificate uses only TLS.
   mode: ""
 rights:
-  # Turns authentication and ACLs on. With off, every caller may do everything. With audit, a call
-  # that lacks a right is logged and still served. With enforce, it is refused.
-  mode: "off"
+  # Who may call. With protected, applications in private networks need no credentials, while nodes
+  # and administrators need the cluster key. With enforce, every call needs a right in the ACLs.
+  # With audit, an application's call that lacks one is logged, and served as with protected. With
+  # off, every caller may do everything.
+  mode: protected
   # The file with the cluster key, which `tandemctl rights keygen` makes. All processes of a cluster
-  # need the same cluster key. The file is read again when it changes.
+  # need the same cluster key. The file is read again when it changes. Without it, only this machine
+  # may administer the process or replicate from it.
   keyFile: ""
+  # IP addresses or ranges, such as 203.0.113.0/24, from which callers without credentials are
+  # served, in addition to private ranges and this machine's subnets.
+  openTo: []
   # The config sync addresses of the broker group in which accounts are changed. Other broker groups
   # copy the accounts from there. If it is empty, this node's broker group keeps the accounts. Only
   # config sync reads this setting.

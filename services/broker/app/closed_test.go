@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -21,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -45,8 +45,13 @@ func TestDefaultsAreClosedToStrangers(t *testing.T) {
 				}
 			}
 			walkClassicRequests(t, stranger, onLoopback(c.Proxy.Listen))
-			expectNoAnswer(t, c.Storage.HAListen, string(make([]byte, 8))) // as a slave of RocketMQ begins
-			expectNoAnswer(t, c.Storage.Listen, "\x01TLANE\x00\x01"+string(make([]byte, 16)))
+			if log := answerTo(t, c.Storage.HAListen, string(make([]byte, 8))); log != "" { // as RocketMQ's slaves begin
+				t.Errorf("the replication port answers %q", log)
+			}
+			const greeting = "\x01TLANE\x00\x01"
+			if strings.Contains(answerTo(t, c.Storage.Listen, greeting+string(make([]byte, 16))), greeting) {
+				t.Error("a lane opens without a ticket")
+			}
 
 			// The storage would call that address, with its token.
 			admin := storagev1.NewStorageAdminServiceClient(servicetest.Dial(t, c.Storage.Listen))
@@ -98,31 +103,41 @@ func walkClassicRequests(t *testing.T, stranger rightstest.Stranger, addr string
 	if len(requests) < 50 {
 		t.Fatalf("the page has only %d requests", len(requests))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
-	defer cancel()
-	conn := closing(t, need(remoting.Connect(ctx, (&net.Dialer{}).DialContext, addr, 1<<20))(t))
+	conn := dialRaw(t, addr)
 	for _, r := range requests {
-		code := need(strconv.ParseInt(r[1], 10, 32))(t)
-		_, _, err := conn.Call(ctx, int32(code), map[string]string{"topic": "orders", "consumerGroup": "shop"}, []byte("{}"))
-		if err != nil && !errors.Is(err, remoting.ErrRefused) {
-			t.Fatalf("%s: %v", r[2], err)
+		// As a Java client, because the proxy leaves some errors of the Go client without an answer.
+		request := &frame.Command{
+			Code: int32(need(strconv.ParseInt(r[1], 10, 32))(t)), Language: frame.Java, Version: remoting.Version,
+			Fields: map[string]string{"topic": "orders", "consumerGroup": "shop"},
 		}
-		refused := err != nil && errdefs.As(err).Meta["code"] == strconv.Itoa(remoting.NoPermission)
+		need(conn.Write(append(frame.Append(nil, request, 2), "{}"...)))(t)
+		answer, size, err := remoting.ReadHeader(conn, 1<<20)
+		testkit.Must(t, err)
+		need(io.CopyN(io.Discard, conn, int64(size)))(t)
+		refused := answer.Code == remoting.NoPermission || strings.Contains(answer.Remark, "ACL")
 		if refused == stranger.MayCall(t, "classic."+r[2]) {
-			t.Errorf("classic.%s is refused: %t; the answer: %v", r[2], refused, err)
+			t.Errorf("classic.%s is refused: %t; the answer: %d %s", r[2], refused, answer.Code, answer.Remark)
 		}
 	}
 }
 
-// expectNoAnswer sends the opening of a raw protocol, and expects that the server ends the connection without a byte.
-func expectNoAnswer(t *testing.T, addr, opening string) {
+func dialRaw(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	conn := closing(t, need((&net.Dialer{}).DialContext(t.Context(), "tcp", addr))(t))
 	testkit.Must(t, conn.SetDeadline(time.Now().Add(testkit.Patience)))
+	return conn
+}
+
+// answerTo sends the opening of a raw protocol, and returns what the server sends before it ends the connection.
+func answerTo(t *testing.T, addr, opening string) string {
+	t.Helper()
+	conn := dialRaw(t, addr)
 	need(io.WriteString(conn, opening))(t)
-	if answer, err := io.ReadAll(conn); len(answer) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("%s answers %q with %q: %v", addr, opening, answer, err)
+	answer, err := io.ReadAll(conn)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("%s keeps the connection after %q", addr, opening)
 	}
+	return string(answer)
 }
 
 func TestTheKeyOpensWhatIsClosed(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 )
 
 // runMain runs the service's binary and returns what it wrote.
@@ -42,7 +43,7 @@ func TestTheExamplesAreValid(t *testing.T) {
 		t.Fatalf("examples: %v, %v", files, err)
 	}
 	for _, f := range files {
-		if out, err := runMain(t, "-check-config", "-config", f); err != nil {
+		if out, err := runMain(t, "-check-config", "-config", f, "-set", "rights.keyFile="+rightstest.New(t).KeyFile); err != nil {
 			t.Errorf("%s: %v: %s", f, err, out)
 		}
 	}

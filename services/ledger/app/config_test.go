@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -39,7 +40,8 @@ func TestTheExampleHasEveryKey(t *testing.T) {
 	servicetest.PrintsTheExample(t, childVar, "ledger")
 	for _, id := range memberIDs {
 		name := filepath.Join(testkit.ModuleRoot(t), "deploy", "config", "ledger-"+id+".yaml")
-		if out, err := servicetest.Run(t, childVar, "-check-config", "-config", name); err != nil {
+		key := "rights.keyFile=" + rightstest.New(t).KeyFile
+		if out, err := servicetest.Run(t, childVar, "-check-config", "-config", name, "-set", key); err != nil {
 			t.Errorf("%s: %v\n%s", name, err, out)
 		}
 	}
@@ -54,6 +56,7 @@ func TestConfigNamesTheKey(t *testing.T) {
 		"listen":                        func(c *Config) { c.Listen = "127.0.0.1:99999" },
 		"flush":                         func(c *Config) { c.Flush = "sometimes" },
 		"peers":                         func(c *Config) { c.Peers = peers[:2] },
+		"rights.keyFile":                func(c *Config) { c.Peers = peers },
 		"peers[1]":                      func(c *Config) { c.Peers = []string{peers[0], "n0-b:1"} },
 		"peers[2]":                      func(c *Config) { c.Peers = []string{peers[0], peers[1], "n2-b:1"} },
 		"peers[0]":                      func(c *Config) { c.Peers = []string{"a:1"} },
@@ -112,7 +115,7 @@ func TestPeersNameThisNode(t *testing.T) {
 		{"n0", "a:20912", append(others, "n0-a:20911"), "", ""},
 	} {
 		c := defaultConfig()
-		c.SelfID, c.Listen, c.Peers = tc.self, tc.listen, tc.peers
+		c.SelfID, c.Listen, c.Peers, c.Rights.KeyFile = tc.self, tc.listen, tc.peers, rightstest.New(t).KeyFile
 		err := c.Validate()
 		if tc.field == "" {
 			if err != nil {

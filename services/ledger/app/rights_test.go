@@ -150,6 +150,7 @@ func TestDefaultsAreClosedToStrangers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cfg := *newGroup(t, 1)[0].cfg
+			cfg.StorePath = t.TempDir()
 			if stranger.HasKey {
 				cfg.Rights.KeyFile = rightstest.New(t).KeyFile
 			}

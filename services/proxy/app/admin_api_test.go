@@ -51,7 +51,8 @@ func TestWhenTheAdminAPIIsOn(t *testing.T) {
 		"off: an external port":  func(c *Config) { c.ExternalListen = "0.0.0.0:0" },
 		"off: a balancer":        func(c *Config) { c.TrustedBalancers = []string{"127.0.0.1"} },
 		"off: a key, ACLs off":   withKey(authz.Off, adminAuto),
-		"off: a key, audit":      withKey(authz.Audit, adminAuto),
+		"on: a key, audit":       withKey(authz.Audit, adminAuto),
+		"on: a key, the default": withKey(authz.Protected, adminAuto),
 		"off: a client certificate": func(c *Config) {
 			pem := servicetest.SelfSigned(t, "proxy")
 			c.BrokerTLS = BrokerTLS{CertFile: pem + ".crt", KeyFile: pem + ".key", CAFile: pem + ".crt"}

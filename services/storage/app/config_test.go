@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 )
 
 // TestTheExampleHasEveryKey: deploy/config/storage.yaml is what -print-config says, and loads as that.
@@ -145,7 +146,7 @@ func TestAPeerIsNamedOnce(t *testing.T) {
 		{"127.0.0.1:0", "", "localhost:10911", ""},
 	} {
 		c := defaultConfig()
-		c.Listen, c.Advertise = tc.listen, tc.advertise
+		c.Listen, c.Advertise, c.Rights.KeyFile = tc.listen, tc.advertise, rightstest.New(t).KeyFile
 		c.HA.Peers = []string{cmp.Or(tc.advertise, tc.listen), tc.peer}
 		err := c.Validate()
 		if tc.want == "" {

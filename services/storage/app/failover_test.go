@@ -8,6 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -21,11 +22,13 @@ func TestFailoverNeedsAGroupThatCanElect(t *testing.T) {
 		"or use 5 nodes":     func(c *Config) { c.HA.Required = 2 },
 		"ha.maxSlaves":       func(c *Config) { c.HA.MaxSlaves = 1 },
 		"ha.failoverTimeout": func(c *Config) { c.HA.FailoverTimeout = 3 * time.Millisecond },
+		"rights keygen":      func(c *Config) { c.Rights.KeyFile = "" },
 		"ha.priority":        func(c *Config) { c.HA.Priority = -1 },
 		"master.address":     func(c *Config) { c.BrokerRole, c.BrokerID, c.Master.Address = slave, 1, "b:1" },
 	} {
 		c := defaultConfig()
 		c.BrokerRole, c.HA.Failover, c.HA.Peers = syncMaster, true, []string{c.Listen, "b:1", "c:1"}
+		c.Rights.KeyFile = rightstest.New(t).KeyFile
 		change(c)
 		if err := c.Validate(); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %q", err, want)

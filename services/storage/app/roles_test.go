@@ -21,7 +21,7 @@ func TestReplicationFollowsTheNumberOfNodes(t *testing.T) {
 	}{
 		{0, "", "ASYNC_MASTER ASYNC_MASTER 1"},
 		{1, "", "ASYNC_MASTER ASYNC_MASTER 1"},
-		{1, "ha.standby=dr:10911", "ASYNC_MASTER ASYNC_MASTER 1"},
+		{1, "ha.standby=127.0.0.9:10911", "ASYNC_MASTER ASYNC_MASTER 1"},
 		{2, "", "SYNC_MASTER SYNC_MASTER 1"},
 		{2, "brokerRole=SLAVE brokerId=1", "SLAVE SYNC_MASTER 1"},
 		{2, "brokerRole=ASYNC_MASTER", "ASYNC_MASTER ASYNC_MASTER 1"},

@@ -5,13 +5,15 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 func TestOnlySettingsThatAFailoverExposesDiffer(t *testing.T) {
 	report := func(sets ...string) map[string]string {
 		usual := []string{"ha.peers=127.0.0.1:10911,b:1,c:1", "fileReservedTime=72h", "deleteWhen=04;16"}
-		c, _, err := service.Load(Spec(""), memfs.New(), "", append(usual, sets...)...)
+		usual = append(usual, "rights.keyFile="+rightstest.New(t).KeyFile)
+		c, _, err := service.Load(Spec(""), vfs.OS(), "", append(usual, sets...)...)
 		if err != nil {
 			t.Fatal(err)
 		}

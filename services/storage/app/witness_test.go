@@ -12,21 +12,27 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 func TestAWitnessIsForAPair(t *testing.T) {
 	for want, change := range map[string]func(*Config){
-		"":                           func(*Config) {},
-		"ha.peers has 3 nodes":       func(c *Config) { c.HA.Peers = append(c.HA.Peers, "c:1") },
-		"without ha.failover":        func(c *Config) { c.HA.Failover = false },
-		"is a node of this pair":     func(c *Config) { c.HA.Witness = "b:1" },
-		"ha.witness":                 func(c *Config) { c.HA.Witness = "w" },
+		"":                       func(*Config) {},
+		"ha.peers has 3 nodes":   func(c *Config) { c.HA.Peers = append(c.HA.Peers, "c:1") },
+		"without ha.failover":    func(c *Config) { c.HA.Failover = false },
+		"is a node of this pair": func(c *Config) { c.HA.Witness = "b:1" },
+		"ha.witness":             func(c *Config) { c.HA.Witness = "w" },
+		"calls from other machines": func(c *Config) {
+			*c = *defaultConfig()
+			c.BrokerRole, c.Listen, c.Advertise = witnessOnly, "0.0.0.0:10911", "w:10911"
+		},
 		"the last sends":             func(c *Config) { c.BrokerRole = asyncMaster },
 		"belongs to no broker group": func(c *Config) { c.BrokerRole = witnessOnly },
 	} {
 		c := defaultConfig()
 		c.BrokerRole, c.HA.Failover, c.HA.Peers, c.HA.Witness = syncMaster, true, []string{c.Listen, "b:1"}, "w:1"
+		c.Rights.KeyFile = rightstest.New(t).KeyFile
 		change(c)
 		if err := c.Validate(); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %q", err, want)

@@ -43,7 +43,7 @@ func TestTheConfigurationPageIsCurrent(t *testing.T) {
 	var page strings.Builder
 	page.WriteString(introduction(t, "configuration"))
 	all := servers(t)
-	ofBroker := brokerKeys(all[0], describe(t, broker.Spec(""), "nodes=mq-0,mq-1,mq-2", "node=1"))
+	ofBroker := brokerKeys(all[0], describe(t, broker.Spec(""), "nodes=mq:10911,mq:11911,mq:12911", "node=1"))
 	unlisted := maps.Clone(ofBroker)
 	for _, d := range all {
 		fmt.Fprintf(&page, "\n## %s\n\n%s\n", d.Name, sectionTexts[d.Name])
