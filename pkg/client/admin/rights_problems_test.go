@@ -9,6 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
 // withModes returns a cluster of a storage, a config sync node and a proxy, whose rights have these modes.
@@ -17,7 +18,7 @@ func withModes(modes string, followers ...*configsyncv1.ProcessRights) *Status {
 		return &authzv1.GuardStatus{Mode: strings.Fields(modes)[i], Loaded: true}
 	}
 	tables := &configsyncv1.StatusResponse{Rights: guard(1)}
-	if guard(1).GetMode() != modeOff {
+	if config.HasACLs(guard(1)) {
 		self := &configsyncv1.ProcessRights{
 			Service: "configsync", Group: "a", Address: "c:1", Status: guard(1), Home: true, Leads: true,
 		}
@@ -44,14 +45,17 @@ func TestStatusJudgesRightsAsRightsStatusDoes(t *testing.T) {
 		want    string
 		healthy bool
 	}{
-		"off":                   {withModes("off off off"), "", true},
-		"on the way to audit":   {withModes("audit audit off"), "RIGHTS_OFF p:1", true},
-		"on the way to enforce": {withModes("audit enforce enforce"), "RIGHTS_NOT_ENFORCED s:1", true},
-		"enforced":              {withModes("enforce enforce enforce"), "", true},
-		"an open proxy":         {withModes("enforce enforce off"), "RIGHTS_OFF p:1", false},
-		"a proxy that audits":   {withModes("enforce enforce audit"), "RIGHTS_NOT_ENFORCED p:1", false},
-		"an open storage":       {withModes("off enforce enforce"), "RIGHTS_OFF s:1", false},
-		"a follower's problem":  {withModes("enforce enforce enforce", witness), "RIGHTS_UNREADABLE w:1", false},
+		"off":                       {withModes("off off off"), "RIGHTS_OPEN ", true},
+		"the default":               {withModes("protected protected protected"), "", true},
+		"on the way to the default": {withModes("protected protected off"), "RIGHTS_OPEN ", true},
+		"a proxy without ACLs":      {withModes("enforce enforce protected"), "RIGHTS_OFF p:1", false},
+		"on the way to audit":       {withModes("audit audit off"), "RIGHTS_OFF p:1", true},
+		"on the way to enforce":     {withModes("audit enforce enforce"), "RIGHTS_NOT_ENFORCED s:1", true},
+		"enforced":                  {withModes("enforce enforce enforce"), "", true},
+		"an open proxy":             {withModes("enforce enforce off"), "RIGHTS_OFF p:1", false},
+		"a proxy that audits":       {withModes("enforce enforce audit"), "RIGHTS_NOT_ENFORCED p:1", false},
+		"an open storage":           {withModes("off enforce enforce"), "RIGHTS_OFF s:1", false},
+		"a follower's problem":      {withModes("enforce enforce enforce", witness), "RIGHTS_UNREADABLE w:1", false},
 	} {
 		c.status.examineRights()
 		got := ""
