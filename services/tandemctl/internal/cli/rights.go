@@ -3,10 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,7 +12,6 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
@@ -32,35 +27,6 @@ func (a *app) rightsCommand() *cobra.Command {
 			"  tandemctl rights import plain_acl.yml --dry-run",
 	}, a.keygenCommand(), a.grantCommand(), a.revokeCommand(), a.rulesCommand(), a.explainCommand(),
 		a.denialsCommand(), a.rightsStatusCommand(), a.rightsExportCommand(), a.rightsImportCommand())
-}
-
-func (a *app) keygenCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "keygen [FILE]",
-		Short: "Make a cluster key for rights.keyFile",
-		Long: "Write a new cluster key to FILE, which must not exist, or to stdout. All processes of a cluster get\n" +
-			"the same key. Whoever has it may do everything, and without it the saved secrets cannot be read.",
-		Example: "  tandemctl rights keygen cluster.key\n" +
-			"  tandemctl rights keygen >> cluster.key   # the first step of a rotation",
-		Args: atMostOneFile, Annotations: callsNoCluster,
-		RunE: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 || args[0] == "-" {
-				say(a.out, rights.NewKey())
-				return nil
-			}
-			file, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-			if errors.Is(err, fs.ErrExist) {
-				return usagef("%s exists, and a key that is in use must not be lost; name another file", args[0])
-			} else if err != nil {
-				return usagef("cannot write %s: %v", args[0], pathless(err))
-			}
-			_, err = file.WriteString(rights.NewKey() + "\n")
-			if err = cmp.Or(err, file.Sync(), file.Close(), vfs.OS().SyncDir(filepath.Dir(args[0]))); err == nil {
-				sayf(a.out, "Wrote a cluster key to %s. Keep it outside the data folders and their backups.\n", args[0])
-			}
-			return err
-		},
-	}
 }
 
 // ruleFlags are rules that differ only in their resource.
