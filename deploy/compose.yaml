@@ -52,8 +52,11 @@ x-telemetry: &telemetry
 x-node: &node
   pull_policy: never # No images are published.
   # The console receives the first spans. Without BuildKit, this order also keeps the images from each compiling anew.
-  depends_on: [console]
+  depends_on:
+    console: {condition: service_started}
+    keygen: {condition: service_completed_successfully}
   user: "${TANDEM_UID:-65532}:${TANDEM_GID:-65532}"
+  group_add: ["65532"] # The group of the cluster key.
   command: ["-config", "/etc/tandem.yaml"]
   environment: *telemetry
   read_only: true
@@ -99,6 +102,7 @@ services:
       - ${TANDEM_ARCHIVE_DATA:-archive}:/archive
       - ${TANDEM_ARCHIVE_CA:-/dev/null}:/etc/ssl/cert.pem:ro
       - ./config/storage-master.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
   slave1:
     <<: *storage
     ports: ["127.0.0.1:${TANDEM_SLAVE1_PORT:-11911}:10911", "127.0.0.1:${TANDEM_SLAVE1_DEBUG_PORT:-11913}:10913"]
@@ -107,6 +111,7 @@ services:
       - ${TANDEM_ARCHIVE_DATA:-archive}:/archive
       - ${TANDEM_ARCHIVE_CA:-/dev/null}:/etc/ssl/cert.pem:ro
       - ./config/storage-slave1.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
   slave2:
     <<: *storage
     ports: ["127.0.0.1:${TANDEM_SLAVE2_PORT:-12911}:10911", "127.0.0.1:${TANDEM_SLAVE2_DEBUG_PORT:-12913}:10913"]
@@ -115,6 +120,7 @@ services:
       - ${TANDEM_ARCHIVE_DATA:-archive}:/archive
       - ${TANDEM_ARCHIVE_CA:-/dev/null}:/etc/ssl/cert.pem:ro
       - ./config/storage-slave2.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
 
   config-master:
     <<: *configsync
@@ -123,18 +129,21 @@ services:
     volumes:
       - ${TANDEM_MASTER_DATA:-master}:/data
       - ./config/configsync-master.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
   config-slave1:
     <<: *configsync
     ports: ["127.0.0.1:${TANDEM_CONFIG_SLAVE1_PORT:-11921}:10921", "127.0.0.1:${TANDEM_CONFIG_SLAVE1_DEBUG_PORT:-11923}:10923"]
     volumes:
       - ${TANDEM_SLAVE1_DATA:-slave1}:/data
       - ./config/configsync-slave1.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
   config-slave2:
     <<: *configsync
     ports: ["127.0.0.1:${TANDEM_CONFIG_SLAVE2_PORT:-12921}:10921", "127.0.0.1:${TANDEM_CONFIG_SLAVE2_DEBUG_PORT:-12923}:10923"]
     volumes:
       - ${TANDEM_SLAVE2_DATA:-slave2}:/data
       - ./config/configsync-slave2.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
 
   proxy:
     <<: *node
@@ -152,6 +161,7 @@ services:
       -set externalListen=0.0.0.0:18081 -set classic.advertise=127.0.0.1:${TANDEM_PROXY_PORT:-8081}
     volumes:
       - ./config/proxy-compose.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
 
   # The web console with its trace viewer. Its OTLP port takes both gRPC and HTTP.
   console:
@@ -167,6 +177,16 @@ services:
     cap_drop: [ALL]
     restart: unless-stopped
 
+  # Makes the cluster key at the first start. The servers, and tandemctl beside them, read /etc/tandem/cluster.key.
+  keygen:
+    image: tandem/tandemctl:latest
+    pull_policy: never
+    command: rights keygen /data/cluster.key --if-missing --group-readable
+    volumes: ["key:/data"]
+    network_mode: none
+    read_only: true
+    cap_drop: [ALL]
+
   ledger0:
     <<: *ledger
     build: {<<: *build, target: storage, args: {<<: *go, SERVICE: ledger}}
@@ -174,24 +194,28 @@ services:
     volumes:
       - ${TANDEM_LEDGER0_DATA:-ledger0}:/data
       - ./config/ledger-n0.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
   ledger1:
     <<: *ledger
     ports: ["127.0.0.1:${TANDEM_LEDGER1_PORT:-21911}:20911", "127.0.0.1:${TANDEM_LEDGER1_DEBUG_PORT:-21913}:20913"]
     volumes:
       - ${TANDEM_LEDGER1_DATA:-ledger1}:/data
       - ./config/ledger-n1.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
   ledger2:
     <<: *ledger
     ports: ["127.0.0.1:${TANDEM_LEDGER2_PORT:-22911}:20911", "127.0.0.1:${TANDEM_LEDGER2_DEBUG_PORT:-22913}:20913"]
     volumes:
       - ${TANDEM_LEDGER2_DATA:-ledger2}:/data
       - ./config/ledger-n2.yaml:/etc/tandem.yaml:ro
+      - key:/etc/tandem:ro
 
   # Makes the three ledgers a group, once; for a brand-new group only.
   bootstrap:
     image: tandem/tandemctl:latest
     pull_policy: never
     command: ["ledger", "bootstrap", "--addr", "ledger0:20911", "--members", "n0,n1,n2", "--yes"]
+    volumes: ["key:/etc/tandem:ro"]
     read_only: true
     cap_drop: [ALL]
     profiles: [bootstrap]
@@ -201,6 +225,7 @@ services:
       ledger2: {condition: service_healthy}
 
 volumes:
+  key:
   master:
   slave1:
   slave2:

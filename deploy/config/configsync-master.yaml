@@ -8,6 +8,8 @@ advertise: config-master:10921
 peers: [config-master:10921, config-slave1:10921, config-slave2:10921]
 storage:
   address: master:10911
+rights:
+  keyFile: /etc/tandem/cluster.key
 telemetry:
   instance: config-master
   debugListen: 0.0.0.0:10923

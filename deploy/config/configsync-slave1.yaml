@@ -8,6 +8,8 @@ advertise: config-slave1:10921
 peers: [config-master:10921, config-slave1:10921, config-slave2:10921]
 storage:
   address: slave1:10911
+rights:
+  keyFile: /etc/tandem/cluster.key
 telemetry:
   instance: config-slave1
   debugListen: 0.0.0.0:10923

@@ -6,6 +6,8 @@ storePath: /data
 listen: 0.0.0.0:20911
 mappedFileSizeForEntryData: 64MiB
 mappedFileSizeForEntryIndex: 8MiB
+rights:
+  keyFile: /etc/tandem/cluster.key
 telemetry:
   instance: ledger1
   maxTracesPerSecond: 100

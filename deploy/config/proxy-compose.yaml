@@ -6,6 +6,8 @@ autoCreateTopicEnable: true
 adminAPI: "on" # The compose file publishes the port only on the loopback address of the host.
 classic:
   allowAdmin: true
+rights:
+  keyFile: /etc/tandem/cluster.key
 telemetry:
   instance: proxy
   maxTracesPerSecond: 100

@@ -13,6 +13,8 @@ ha:
   failover: true
 configsync:
   address: config-master:10921
+rights:
+  keyFile: /etc/tandem/cluster.key
 telemetry:
   instance: master
   maxTracesPerSecond: 100

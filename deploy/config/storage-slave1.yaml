@@ -13,6 +13,8 @@ ha:
   failover: true
 configsync:
   address: config-slave1:10921
+rights:
+  keyFile: /etc/tandem/cluster.key
 telemetry:
   instance: slave1
   maxTracesPerSecond: 100

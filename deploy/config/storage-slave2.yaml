@@ -13,6 +13,8 @@ ha:
   failover: true
 configsync:
   address: config-slave2:10921
+rights:
+  keyFile: /etc/tandem/cluster.key
 telemetry:
   instance: slave2
   maxTracesPerSecond: 100

@@ -41,7 +41,8 @@ func (g *group) run(ctx context.Context) {
 	for _, n := range g.cluster.ledgers {
 		addrs = append(addrs, g.cluster.addr(n))
 	}
-	g.client = must.Get(ledger.Dial(ledger.Options{Addresses: addrs, Timeout: patience}))
+	key := g.cluster.group.ClientOptions().Credentials
+	g.client = must.Get(ledger.Dial(ledger.Options{Addresses: addrs, Timeout: patience, Credentials: key}))
 	defer func() { _ = g.client.Close() }() // nothing is sent any more
 	g.begin(ctx)
 	g.killLeader(ctx)

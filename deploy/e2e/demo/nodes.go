@@ -98,6 +98,13 @@ func (d *containers) compose(args ...string) (output string, _ error) {
 	return out.String(), nil
 }
 
+// shareKey has the compose file make its cluster key, and gives it to the demo's clients.
+func (d *containers) shareKey(l *cluster.Launcher) {
+	must.Get(d.compose("up", "--no-deps", "keygen"))
+	must.Get(d.compose("cp", "keygen:/data/cluster.key", l.KeyFile()))
+	must.Do(l.SetKeys(string(must.Get(os.ReadFile(l.KeyFile())))))
+}
+
 // spans reads the spans from the containers' logs, because a container cannot reach a port on the host's loopback.
 func (d *containers) spans() spantest.Spans {
 	var printed spantest.Recorder

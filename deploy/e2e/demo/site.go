@@ -62,7 +62,9 @@ func newSite(ctx context.Context, l *cluster.Launcher, compose string) *site {
 	if compose == "" {
 		c.nodes = newProcesses(ctx, l, c.units)
 	} else {
-		c.nodes = &containers{file: compose, archive: archive, units: c.units}
+		d := &containers{file: compose, archive: archive, units: c.units}
+		d.shareKey(l)
+		c.nodes = d
 	}
 	for name, u := range c.units {
 		must.Do(os.MkdirAll(u.folder, 0o755))

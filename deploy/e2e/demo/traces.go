@@ -49,7 +49,7 @@ func (s *story) traceConfigSync(ctx context.Context) {
 			})
 		})
 	}
-	tables := must.Get(config.Dial(config.Options{Addresses: []string{s.cluster.addr(master)}}))
+	tables := must.Get(config.Dial(s.cluster.group.ConfigOptions(s.cluster.addr(master))))
 	defer func() { _ = tables.Close() }() // Nothing is sent any more.
 	must.Get(tables.Topics().Create(tracing.Request(ctx), &config.Topic{Name: "DemoTraced"}, nil))
 	s.cluster.showTrace(ctx, "CreateTopic", slaves, "fetch table", "save table")
