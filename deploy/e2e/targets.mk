@@ -194,10 +194,10 @@ failover: build ## Measure how soon a ledger has a new leader after kill -9.
 	@$(call play,ledgerfaults,$(call tests,kill-leader isolate-follower),-kills $(KILLS) -duration 1m)
 
 # It needs root, micromamba, Docker, Java 25, Maven and pip.
-# Variables: FORM=services SCENES=brokers,pair,ledger
+# Variables: FORM=services SCENES=brokers,pair,ledger,upgrade
 .PHONY: kubernetes
 kubernetes: build $(CHARTS) $(KUBE) ## Test the Helm chart on a single-node cluster, under RocketMQ's clients.
-	@$(call play,kubernetes,$(call tests,$(SCENES:all=ledger brokers)),-form $(if $(filter file,$(origin FORM)),broker,$(FORM)), \
+	@$(call play,kubernetes,$(call tests,$(SCENES:all=ledger brokers upgrade)),-form $(if $(filter file,$(origin FORM)),broker,$(FORM)), \
 	  PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH")
 
 # The tools that only the scenes need.

@@ -36,19 +36,20 @@ witness:
 
 # The endpoint of clients.
 service:
-  type: ClusterIP
+  type: ClusterIP # NodePort and LoadBalancer need enforced ACLs, or rights.openTo
   port: 8081
   annotations: {}
 
 # Who may connect to the pods, besides the release's own pods. Each list is the `from` of a NetworkPolicy.
 networkPolicy:
-  enabled: false
+  # auto is true, but while clients and trusted are empty, the nodes also admit this namespace, other releases and a standby.
+  enabled: auto
   clients: [] # reach the client ports of the proxies and the ledger; empty: everyone
   metrics: [] # reach the metrics ports; empty: the pods with app.kubernetes.io/name: prometheus, in any namespace
   trusted: [] # reach all ports, as a standby, a console or a backup job must; empty: nobody
 
-# The gRPC admin API at the Service. With auto, it is on while ACLs are enforced. Write "on" and "off" with their quotes.
-# With "on" and without enforced ACLs, every client may administer the cluster.
+# The gRPC admin API at the Service. With auto, changes need the cluster key or an account.
+# With "on" and without enforced ACLs, every client may administer the cluster. Write "on" and "off" with their quotes.
 adminAPI: auto
 
 # Classic clients have the Service as their name server.
@@ -62,10 +63,17 @@ tls:
   proxySecret: "" # a Secret with tls.crt and tls.key of the clients' endpoint; empty: the nodes', else self-signed
 
 rights:
-  keySecret: "" # a Secret with cluster.key turns on accounts and rights
-  mode: enforce # audit: denials are only logged. A running release goes through it first
+  # A Secret with cluster.key; naming one turns ACLs on. Without one, the chart makes RELEASE-cluster-key.
+  keySecret: ""
+  # Empty: enforce with a keySecret, and protected without.
+  #   "off", with its quotes: everyone may do everything.
+  #   protected: applications need no account. Nodes, backups and administration need the cluster key.
+  #   audit, enforce: ACLs, if keySecret is set. In audit, denials are only logged; a running release goes through it first.
+  mode: ""
+  # Ranges beyond the private ones whose clients need no account, such as 203.0.113.0/24. A LoadBalancer admits only these.
+  openTo: []
   home: "" # the broker group that takes changes of accounts; empty: the first. It cannot change
-  allowPlainText: false # rights without TLS between the nodes, in a network that you trust
+  allowPlainText: false # ACLs without TLS between the nodes, in a network that you trust
 
 # The archive of all groups, in object storage: deploy/docs/guides/archive.md. Its other keys go below storage.archive.
 archive:
@@ -109,7 +117,7 @@ ledger:
 shutdownSeconds: 9
 # Pause of a rolling restart after each node. Keep it above the time for which the cluster's DNS caches a pod's address.
 minReadySeconds: 30
-# Refuse an upgrade that removes a routed group, changes a group by several nodes, or leaves clients without a proxy.
+# Refuse an upgrade that removes a routed group, changes a group by several nodes, or cuts off pods or clients.
 checkUpgrade: true
 # preferred: the nodes of a group, and its witness, share a machine only if they must. required: never.
 antiAffinity: preferred

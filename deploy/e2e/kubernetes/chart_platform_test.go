@@ -91,8 +91,8 @@ func TestChartMergesAValueIntoEachPod(t *testing.T) {
 	for _, form := range []string{"broker", "services"} {
 		before := documents[workload](t, everyPod+form, "Pod", "StatefulSet", "Deployment")
 		after := documents[workload](t, everyPod+form+value, "Pod", "StatefulSet", "Deployment")
-		if len(before) != 7 || len(after) != 7 {
-			t.Fatalf("%s: %d and %d workloads, want 7", form, len(before), len(after))
+		if len(before) != 8 || len(after) != 8 {
+			t.Fatalf("%s: %d and %d workloads, want 8", form, len(before), len(after))
 		}
 		for i, w := range after {
 			was, is := specOf(before[i]), specOf(w)
@@ -134,11 +134,20 @@ func TestChartRestrictsTheNetwork(t *testing.T) {
 	const metrics = "mq,tandem from [prometheus] at [{10913} {10923} {8083} {20913}]"
 	const ledger = "ledger,mq,tandem from [] at [{20911}]"
 	all := []string{own, metrics, ledger, "mq,tandem,true from [] at [{8081} {20012} {20014} {25711} {25713}]"}
+	const clients = "mq,tandem,true from [] at [{8081} {8079}]"
+	const nearby = "mq,tandem from [ tandem] at [{10911} {10921}]" // the namespace, and other releases
 	for flags, want := range map[string][]string{
-		"":                         nil,
-		"--set networkPolicy=null": nil, // as after --reuse-values
-		everyPod + "broker" + on:   all,
-		everyPod + "services" + on: all,
+		"":                                  {own, metrics, nearby, clients},
+		"--set networkPolicy=null":          {own, metrics, nearby, clients},
+		"--set networkPolicy.enabled=false": nil,
+		"--set groups[0].name=a,groups[0].standby={dr-0}": {
+			own, metrics, nearby, clients, "a,mq,tandem from [] at [{10911} {10912} {10921}]",
+		},
+		"--set networkPolicy.clients" + peer + "shop": {own, metrics, strings.Replace(clients, "[]", "[shop]", 1)},
+		"--set networkPolicy.trusted" + peer + "dr":   {"mq,tandem from [mq,tandem dr] at []", metrics, clients},
+
+		everyPod + "broker" + on:                         all,
+		everyPod + "services" + on:                       all,
 		"--set-json groups=[] --set ledger.nodes=3" + on: {own, metrics, ledger},
 		on + ",service.port=9876,groups[0].name=a,groups[0].standby={dr-0},networkPolicy.trusted" + peer + "dr," +
 			"networkPolicy.clients" + peer + "shop,networkPolicy.metrics" + peer + "agent": {
@@ -158,6 +167,51 @@ func TestChartRestrictsTheNetwork(t *testing.T) {
 		}
 		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 			t.Errorf("%s:\n got %q\nwant %q", flags, got, want)
+		}
+	}
+}
+
+// No rendering has a key, so none can change it. The pod that makes it has an image of the release, and runs before the
+// check.
+func TestChartMakesTheClusterKey(t *testing.T) {
+	first, err := helm(t, "template mq", "")
+	if again, _ := helm(t, "template mq", ""); err != nil || again != first || strings.Contains(first, "\nkind: Secret") {
+		t.Errorf("two renderings differ, or have a Secret: %v", err)
+	}
+	const own = `--set-json pod.spec={"serviceAccountName":"s3","containers":[{"name":"broker","args":["-set=a=b"]}]}`
+	for flags, image := range map[string]string{
+		"": "broker", own: "broker", "--set form=services": "storage", "--set-json groups=[] --set ledger.nodes=3": "ledger",
+		"--set rights.keySecret=mq-cluster-key,tls.nodeSecret=n": "broker",
+	} {
+		out, err := helm(t, "template mq", "-s templates/key.yaml "+flags)
+		for text, want := range map[string]int{
+			"image: tandem/" + image + ":": 1, "- mq-cluster-key\n": 1, "serviceAccountName: mq-keygen": 1,
+			"verbs: [create]": 1, `hook-weight: "-2"`: 3, `hook-weight: "-1"`: 1, "name: rights": 0, "args:": 0,
+		} {
+			if got := strings.Count(out, text); err != nil || got != want {
+				t.Errorf("%s: %q is there %d times, want %d: %v", flags, text, got, want, err)
+			}
+		}
+	}
+	out, err := helm(t, "template mq", "--set rights.keySecret=k,rights.mode=protected")
+	if err != nil || strings.Contains(out, "keygen") {
+		t.Errorf("a key is made beside the user's own: %v", err)
+	}
+}
+
+func TestChartPublishesNoOpenPort(t *testing.T) {
+	const acls = ",tls.nodeSecret=n,rights.keySecret=k"
+	for _, kind := range []string{"LoadBalancer", "NodePort"} {
+		for more, refused := range map[string]bool{
+			"": true, ",rights.mode=off": true, ",rights.mode=enforce": true, acls + ",rights.mode=audit": true,
+			acls: false, ",rights.openTo={10.1.0.0/16}": false,
+		} {
+			out, err := helm(t, "template mq", "--set service.type="+kind+more)
+			limited := strings.Contains(out, `loadBalancerSourceRanges: ["10.1.0.0/16"]`)
+			if (err != nil) != refused || strings.Contains(out, "hides its clients' addresses") != refused ||
+				limited != (kind == "LoadBalancer" && strings.Contains(more, "openTo")) {
+				t.Errorf("%s%s: %v, %.300s", kind, more, err, out)
+			}
 		}
 	}
 }

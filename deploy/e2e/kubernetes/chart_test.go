@@ -96,6 +96,9 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 		standbys:                          2,
 		standbys + " --set form=services": 5,
 
+		"--set nodes=2,ledger.nodes=3,form=services,rights.mode=off":                5,
+		"--set nodes=2,ledger.nodes=3,form=services,rights.openTo={203.0.113.0/24}": 5,
+
 		archive + ",nodes=2": 2,
 		archive + ",nodes=2,form=services,storage.archive.keep=30d": 4,
 
@@ -179,7 +182,14 @@ func TestChartSecuresAllPrograms(t *testing.T) {
 	const all = "-s templates/nodes.yaml -s templates/proxies.yaml --set form=services,groups[0].name=a,groups[1].name=b,"
 	const programs, homeOfB = 5, "home:\n            - mq-a-0."
 	for values, counts := range map[string]map[string]int{
-		"nodes=3": {"rights:\n": 0, "certFile": 0, "TANDEMCTL_KEY_FILE": 0, "TANDEMCTL_TLS": 0},
+		"nodes=3": {
+			"mode: protected": programs, "keyFile: /rights/": programs, `secretName: "mq-cluster-key"`: 3, " home:": 0,
+			"certFile": 0, "TANDEMCTL_KEY_FILE": 4, "TANDEMCTL_TLS": 0,
+		},
+		"rights.mode=enforce":                      {"mode: protected": programs}, // as after --reuse-values
+		"rights.mode=off":                          {`mode: "off"`: programs, "keyFile: /rights/": programs},
+		"rights.mode=protected,rights.keySecret=k": {"mode: protected": programs, `secretName: "k"`: 3, " home:": 0},
+		"rights.openTo={203.0.113.0/24}":           {"- 203.0.113.0/24": programs},
 		"tls.nodeSecret=n,rights.keySecret=k": {
 			"mode: enforce": programs, "mode: require": 4, " tls: require": 2, "brokerTls": 1, homeOfB: 1, " home:": 1,
 			"TANDEMCTL_KEY_FILE": 4, "TANDEMCTL_TLS_CA": 4,
@@ -243,10 +253,10 @@ func TestChartRestoresIntoTheFirstClaim(t *testing.T) {
 
 // Only the programs that archive, their check and a restore get the archive's address and its Secret.
 func TestChartConfiguresTheArchive(t *testing.T) {
-	const values = "--set archive.url=s3://b/mq,archive.credentialsSecret=key,nodes=2,ledger.nodes=3,proxies=1,form="
+	const values = "--set archive.url=s3://b/mq,archive.credentialsSecret=s3key,nodes=2,ledger.nodes=3,proxies=1,form="
 	const restore = "-s templates/restore.yaml --set restore=broker-a"
 	const account, named = " --set pod.serviceAccountName=s3", "serviceAccountName: "
-	const url, mount, volume, ca = "url: s3://b/mq", "mountPath: /archive-key", "secretName", "/archive-key/ca.crt"
+	const url, mount, volume, ca = "url: s3://b/mq", "mountPath: /archive-key", "s3key", "/archive-key/ca.crt"
 	for flags, counts := range map[string]map[string]int{
 		"":                                  {url: 2, mount: 2, volume: 2, ca: 2, "credentialsFile: /archive-key/credentials": 2},
 		"-s templates/nodes.yaml":           {url: 1, mount: 1, volume: 1, ca: 1},

@@ -6,6 +6,8 @@
 #
 #   nsenter -t "$(cat DIR/pid)" -n kubectl --kubeconfig DIR/kubeconfig get pods
 #
+# If OLD_TREE names another checkout that is built, its images get the tag old.
+#
 # It needs root, `make build`, Debian's docker.io and iproute2, and on PATH what `make kubernetes` installs.
 set -euo pipefail
 
@@ -74,8 +76,13 @@ load_images() {
   unset DOCKER_BUILDKIT DOCKER_CONTEXT
   daemon dockerd --containerd /run/containerd/containerd.sock --data-root "$dir/data/docker" \
     --bridge none --iptables=false
-  local engine=$! images
+  local engine=$! images image
   await dockerd docker info
+  if [[ -n ${OLD_TREE-} ]]; then
+    images=(broker storage configsync proxy)
+    make -C "$OLD_TREE" -o build images SERVICES="${images[*]}"
+    for image in "${images[@]}"; do docker tag "tandem/$image" "tandem/$image:old"; done
+  fi
   make -C "$checkout" -o build images
   tar -C data -c pause | docker import -c 'ENTRYPOINT ["/pause"]' - localhost/pause:1
   mapfile -t images < <(docker images --filter dangling=false --format '{{.Repository}}:{{.Tag}}')

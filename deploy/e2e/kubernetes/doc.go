@@ -21,6 +21,9 @@
 //
 // TestPair (SCENES=pair) takes only the steps 6 to 8, on a release that has only the pair.
 //
+// TestUpgrade installs the chart of 0.9.0, closes the release in two upgrades, and rolls both back. A pod without the
+// cluster key can take a backup and delete a topic before, and not after. This cluster enforces no network policy.
+//
 // The other tests need no cluster: they lint and render the chart for `make lint-deploy`.
 //
 // A run needs about 10 GB of disk, because each node allocates two log files of 1 GiB.

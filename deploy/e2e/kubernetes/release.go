@@ -27,8 +27,12 @@ func (s *story) helm(ctx context.Context, verb, flags string) error {
 	for _, group := range s.brokerGroups {
 		groups = append(groups, fmt.Sprintf(`{"name":%q,"nodes":%d}`, group, nodesOf(group)))
 	}
-	_, err := s.run(ctx, "helm %s mq deploy/helm --wait --timeout 6m --set form=%s,minReadySeconds=10 "+
-		"--set-json groups=[%s] %s", verb, s.form, strings.Join(groups, ","), flags)
+	chart := "deploy/helm"
+	if s.old != "" {
+		chart = s.old + "/deploy/helm --set image.tag=old"
+	}
+	_, err := s.run(ctx, "helm %s mq %s --wait --timeout 6m --set form=%s,minReadySeconds=10 "+
+		"--set-json groups=[%s] %s", verb, chart, s.form, strings.Join(groups, ","), flags)
 	return err
 }
 

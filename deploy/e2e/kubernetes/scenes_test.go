@@ -22,12 +22,14 @@ func TestLedger(t *testing.T) {
 	})
 }
 
-func TestBrokers(t *testing.T) { playRelease(t, (*story).brokerSteps, "a", "b") }
+func TestBrokers(t *testing.T) { playRelease(t, "", (*story).brokerSteps, "a", "b") }
 
-func TestPair(t *testing.T) { playRelease(t, (*story).pairSteps, pair) }
+func TestPair(t *testing.T) { playRelease(t, "", (*story).pairSteps, pair) }
 
-// playRelease installs these broker groups in each form, and takes the steps.
-func playRelease(t *testing.T, steps func(*story) []step, brokerGroups ...string) {
+func TestUpgrade(t *testing.T) { playRelease(t, rig.LastRelease, (*story).upgradeSteps, "a", pair) }
+
+// playRelease installs these broker groups in each form, as of the commit if there is one, and takes the steps.
+func playRelease(t *testing.T, commit string, steps func(*story) []step, brokerGroups ...string) {
 	rig.Forms(t, func(t *testing.T, form cluster.Form) {
 		name, ok := map[cluster.Form]string{cluster.Broker: "broker", cluster.Services: "services"}[form]
 		if !ok {
@@ -36,6 +38,9 @@ func playRelease(t *testing.T, steps func(*story) []step, brokerGroups ...string
 		rig.Play(t, func(ctx context.Context, r *rig.Run) {
 			rig.Need("java", "javac", "mvn", "python3")
 			s := &story{Run: r, form: name, brokerGroups: slices.Clone(brokerGroups)}
+			if commit != "" {
+				s.old = filepath.Dir(rig.Release(commit, "broker", "storage", "configsync", "proxy", "tandemctl"))
+			}
 			s.onCluster(ctx, func() { s.play(ctx, steps(s)) })
 		})
 	})
@@ -48,7 +53,7 @@ func (s *story) onCluster(ctx context.Context, play func()) {
 	s.Say("starting the cluster")
 	s.kube = &kube{dir: filepath.Join(s.Root, "cluster")}
 	s.Cleanup(func() { must.Do(s.stop(ctx)) })
-	s.start(ctx, filepath.Join(s.Root, "cluster.log"))
+	s.start(ctx, filepath.Join(s.Root, "cluster.log"), s.old)
 	if err := must.Try(play); err != nil {
 		state, _ := s.run(ctx, "kubectl describe pods") // the error above says more than this one
 		must.Do(errors.Join(err, os.WriteFile(filepath.Join(s.Root, "pods.txt"), []byte(state), 0o600)))

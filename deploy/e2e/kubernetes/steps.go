@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -114,9 +113,7 @@ func (s *story) tryWrongUpgrades(ctx context.Context) {
 		"--set storage.fileReservedTme=1h": "did you mean",
 		`--set-json groups=[{"name":"a"}]`: "b is missing, and clients use it",
 	} {
-		if err := s.helm(ctx, "upgrade", flags); err == nil || !strings.Contains(err.Error(), want) {
-			must.Do(errors.Join(fmt.Errorf("an upgrade with %s must fail with %q", flags, want), err))
-		}
+		s.refuseUpgrade(ctx, flags, want)
 	}
 	after := must.Get(s.run(ctx, identities))
 	s.Check("wrong upgrades leave the pods alone", after == before, "true", after == before)
@@ -149,10 +146,12 @@ func (s *story) changeForm(ctx context.Context) {
 }
 
 func (s *story) reinstall(ctx context.Context) {
-	routes := must.Get(s.routes(ctx))
+	routes, key := must.Get(s.routes(ctx)), s.clusterKey(ctx)
 	before := must.Get(s.stored(ctx, s.brokerGroups...))
 	must.Get(s.run(ctx, "helm uninstall mq --wait --cascade foreground"))
 	s.install(ctx)
+	kept := s.clusterKey(ctx) == key
+	s.Check("uninstall and install keep the cluster key", kept, "true", kept)
 	after := must.Get(s.stored(ctx, s.brokerGroups...))
 	s.Check("messages after uninstall and install", after, fmt.Sprintf("%d or more", before), after >= before)
 	must.Do(await(ctx, "the same queues", func() error {

@@ -26,6 +26,7 @@ type story struct {
 	*kube
 	load *steady.Load
 
+	old          string // the tree of 0.9.0, while helm is to use its chart and images
 	form         string
 	brokerGroups []string
 	endpoint     string // of the Service

@@ -225,12 +225,9 @@ listen: ":8081"
 {{- $sections := dict "storage" (.group).storage "configsync" (.group).configsync "proxy" $values.proxy | deepCopy }}
 {{- $isBroker := eq .program "broker" }}
 {{- $waits := and (has .program (list "broker" "proxy")) (not (empty (($values.proxy).classic).drainTimeout)) }}
-{{- $common := dict
+{{- $common := dict "rights" (include "tandem.rights" . | fromYaml)
   "telemetry" (set (deepCopy $values.telemetry) "debugListen" (printf ":%s" (include "tandem.debugPort" .)))
   "shutdownTimeout" ($isBroker | ternary 3 1 | mul $values.shutdownSeconds | add ($waits | ternary 35 0) | printf "%ds") }}
-{{- with include "tandem.rights" . | fromYaml }}
-  {{- $_ := set $common "rights" . }}
-{{- end }}
 {{- $kind := .program }}
 {{- if (.group).isWitness }}
   {{- $kind = "witness" }}

@@ -15,12 +15,10 @@ the number of nodes, scaling restarts none.
 {{- define "tandem.ledgerFiles" -}}
 {{- $common := dict "group" (.Values.clusterName | default .Release.Name) "listen" ":20911" "storePath" "/data"
   "shutdownTimeout" (printf "%ds" (int .Values.shutdownSeconds))
+  "rights" (include "tandem.rights" (dict "root" . "program" "ledger") | fromYaml)
   "telemetry" (set (deepCopy .Values.telemetry) "debugListen" ":20913") }}
 {{- if .Values.tls.nodeSecret }}
   {{- $_ := include "tandem.nodeTLS" . | fromYaml | set $common "tls" }}
-{{- end }}
-{{- with include "tandem.rights" (dict "root" . "program" "ledger") | fromYaml }}
-  {{- $_ := set $common "rights" . }}
 {{- end }}
 {{- $peers := list }}
 {{- range $i, $host := (include "tandem.ledger" . | fromYaml).hosts }}

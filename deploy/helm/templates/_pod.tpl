@@ -56,7 +56,8 @@ volumes:
         {{- end }}
   {{- $archives := and (has .component (list "node" "check" "restore")) (not (.group).isWitness) (ne (toString .program) "ledger") }}
   {{- range $name, $secret := dict "archive-key" (and $archives ($values.archive).credentialsSecret)
-    "tls-node" $values.tls.nodeSecret "tls-proxy" $values.tls.proxySecret "rights" $values.rights.keySecret }}
+    "tls-node" $values.tls.nodeSecret "tls-proxy" $values.tls.proxySecret
+    "rights" (and (ne .component "key") (include "tandem.keySecret" .root)) }}
   {{- if $secret }}
   - name: {{ $name }}
     secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440
@@ -170,9 +171,7 @@ env:
   - {name: TANDEMCTL_TLS_CERT, value: /tls/node/tls.crt}
   - {name: TANDEMCTL_TLS_KEY, value: /tls/node/tls.key}
   {{- end }}
-  {{- if $values.rights.keySecret }}
   - {name: TANDEMCTL_KEY_FILE, value: /rights/cluster.key}
-  {{- end }}
   {{- end }}
   {{- if $archives }}
   - {name: SSL_CERT_FILE, value: /archive-key/ca.crt}
@@ -192,9 +191,7 @@ volumeMounts:
   {{- if and $values.tls.proxySecret (has $kind (list "broker" "proxy")) }}
   - {name: tls-proxy, mountPath: /tls/proxy, readOnly: true}
   {{- end }}
-  {{- if $values.rights.keySecret }}
   - {name: rights, mountPath: /rights, readOnly: true}
-  {{- end }}
   {{- if $archives }}
   - {name: archive-key, mountPath: /archive-key, readOnly: true}
   {{- end }}

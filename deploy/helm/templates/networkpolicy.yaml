@@ -1,8 +1,11 @@
 {{- /* Only incoming connections are limited, so DNS, the archive, collectors and a standby stay reachable. */}}
 {{- $policy := .Values.networkPolicy | default dict }}
-{{- if $policy.enabled }}
+{{- $enabled := dig "enabled" "auto" $policy | toString }}
+{{- if ne $enabled "false" }}
+{{- /* While nobody is listed, those who usually call the nodes still reach them. The cluster key guards these ports. */}}
+{{- $usual := and (eq $enabled "auto") (not $policy.clients) (not $policy.trusted) }}
 {{- range .Values.groups }}
-  {{- if and .standby (not $policy.trusted) }}
+  {{- if and .standby (not $policy.trusted) (not $usual) }}
     {{- fail (printf "networkPolicy.trusted: the standby of %s could not connect; add its address" .name) }}
   {{- end }}
 {{- end }}
@@ -29,8 +32,19 @@ spec:
         {{- range list "storage" "configsync" "proxy" "ledger" }}
         - port: {{ include "tandem.debugPort" (dict "program" .) }}
         {{- end }}
+    {{- if and $usual .Values.groups }}
+    - from:
+        - podSelector: {}
+        - {namespaceSelector: {}, podSelector: {matchLabels: {app.kubernetes.io/name: tandem}}}
+      ports: [{port: 10911}, {port: 10921}]
+    {{- end }}
 
 {{- $endpoints := list }}
+{{- range .Values.groups }}
+  {{- if and .standby $usual }}
+    {{- $endpoints = dict "name" (print .name "-standby") "pods" (dict "tandem/group" .name) "ports" (list 10911 10912 10921) | append $endpoints }}
+  {{- end }}
+{{- end }}
 {{- if .Values.groups }}
   {{- $classic := include "tandem.classicPorts" . | fromYaml | values }}
   {{- $ports := include "tandem.vipPorts" . | fromYaml | values | concat $classic | sortAlpha | default (list 8079) }}

@@ -46,7 +46,12 @@
   {{- fail "proxies: the form services needs at least 1" }}
 {{- end }}
 
-{{- if .Values.rights.keySecret }}
+{{- if and .Values.groups (ne .Values.service.type "ClusterIP") (ne (include "tandem.rightsMode" .) "enforce") (not .Values.rights.openTo) }}
+  {{- fail (printf "service.type: a %s hides its clients' addresses, so all who reach it could send and consume; enforce ACLs, or list the clients' ranges in rights.openTo"
+    .Values.service.type) }}
+{{- end }}
+
+{{- if include "tandem.hasACLs" . }}
   {{- if not (or (include "tandem.callsByTLS" .) .Values.rights.allowPlainText) }}
     {{- fail "rights.keySecret: without TLS, tokens can be read on the network; set tls.nodeSecret, or rights.allowPlainText" }}
   {{- else if and .Values.rights.home (not (hasKey $groups .Values.rights.home)) }}
@@ -59,7 +64,7 @@ A ledger that enforces ACLs without accounts refuses every application. A pod's 
 source too. A ledger that already runs with enforced ACLs may have a saved copy, so its upgrades pass.
 */}}
 {{- if .Values.ledger.nodes }}
-  {{- $rights := (get (include "tandem.ledgerFiles" . | fromYaml) "ledger-0" | fromYaml).rights | default dict }}
+  {{- $rights := (get (include "tandem.ledgerFiles" . | fromYaml) "ledger-0" | fromYaml).rights }}
   {{- $pod := list .Values.pod.env .Values.pod.spec | toJson }}
   {{- if and (eq (toString $rights.mode | lower) "enforce") (not $rights.source) (not $rights.file)
       (not (regexMatch "(?i)rights[._](source|file|mode)|envFrom" $pod)) }}
@@ -77,6 +82,14 @@ source too. A ledger that already runs with enforced ACLs may have a saved copy,
 
 {{- /* Changes of a running release that are safe only in steps. */}}
 {{- if and .Values.checkUpgrade .Release.IsUpgrade }}
+{{- range (lookup "v1" "Pod" $.Release.Namespace "").items }}
+  {{- $labels := .metadata.labels | default dict }}
+  {{- if and (eq (get $labels "app.kubernetes.io/name") "tandem") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name)
+      (has (get $labels "app.kubernetes.io/component") (list "node" "proxy"))
+      (eq .status.phase "Running") (not .metadata.deletionTimestamp) }}
+    {{- include "tandem.checkKey" (dict "root" $ "pod" .) }}
+  {{- end }}
+{{- end }}
 {{- range (lookup "apps/v1" "StatefulSet" $.Release.Namespace "").items }}
   {{- $labels := .metadata.labels | default dict }}
   {{- $name := get $labels "tandem/group" }}

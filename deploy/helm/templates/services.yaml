@@ -10,6 +10,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if and .Values.rights.openTo (eq .Values.service.type "LoadBalancer") }}
+  loadBalancerSourceRanges: {{ toJson .Values.rights.openTo }}
+  {{- end }}
   selector:
     app.kubernetes.io/name: tandem
     app.kubernetes.io/instance: {{ quote .Release.Name }}
