@@ -149,14 +149,14 @@ func MkdirAll(fsys vfs.FS, dir string) error {
 	case err == nil && info.Dir:
 		return nil
 	case err == nil || !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("make directory: %w", errors.Join(err, fsys.MkdirAll(dir, 0o755)))
+		return fmt.Errorf("make directory: %w", errors.Join(err, fsys.MkdirAll(dir, vfs.DirMode)))
 	}
 	if parent := filepath.Dir(dir); parent != dir {
 		if err := MkdirAll(fsys, parent); err != nil {
 			return err
 		}
 	}
-	if err := fsys.MkdirAll(dir, 0o755); err != nil {
+	if err := fsys.MkdirAll(dir, vfs.DirMode); err != nil {
 		return fmt.Errorf("make directory: %w", err)
 	}
 	return syncDirOf(fsys, dir)
@@ -195,7 +195,7 @@ func label(fsys vfs.FS, name string) error {
 // replace puts data under name; the name is durable after a sync of the directory.
 func replace(fsys vfs.FS, name string, data []byte) error {
 	tmp := name + tmpSuffix
-	f, err := fsys.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
+	f, err := fsys.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return fmt.Errorf("write file: %w", err)
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // Process is one run of a command.
@@ -28,7 +30,7 @@ type Process struct {
 // stopped. On Windows, Start fails.
 func Start(name, log string, cmd *exec.Cmd) (*Process, error) {
 	p := &Process{Name: name, Log: log, Cmd: cmd, done: make(chan struct{})}
-	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o644)
+	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_RDWR, vfs.FileMode)
 	if err != nil {
 		return nil, fmt.Errorf("open the log of %s: %w", name, err)
 	}

@@ -147,7 +147,7 @@ func (osFS) Lock(name string) (io.Closer, error) { return lock(name, os.O_RDWR|o
 func (osFS) LockShared(name string) (io.Closer, error) { return lock(name, os.O_RDONLY, false) }
 
 func lock(name string, flag int, exclusive bool) (io.Closer, error) {
-	f, err := os.OpenFile(name, flag, 0o644)
+	f, err := os.OpenFile(name, flag, FileMode)
 	if err != nil {
 		return nil, classify(name, err)
 	}

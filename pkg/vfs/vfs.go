@@ -35,6 +35,16 @@ func IsScarce(err error) bool {
 	return errors.Is(err, ErrNoSpace) || errors.Is(err, ErrNoDescriptor) || errors.Is(err, ErrNoMemory)
 }
 
+// The modes of all that Tandem creates. What exists keeps its mode, and the umask can only narrow them.
+const (
+	// DirMode and FileMode are for data. The owner's group may read it, as a backup agent or a pod's sidecar does.
+	DirMode  fs.FileMode = 0o750
+	FileMode fs.FileMode = 0o640
+	// PrivateDirMode and PrivateFileMode are for secrets, and for exports, which land in any directory.
+	PrivateDirMode  fs.FileMode = 0o700
+	PrivateFileMode fs.FileMode = 0o600
+)
+
 // Brief is a flag of OpenFile: the file, or another one for it, is closed again soon. Such files are opened when there are no
 // descriptors for others any more.
 const Brief = 1 << 30

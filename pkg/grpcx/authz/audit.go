@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // line is one line of the audit log.
@@ -94,7 +95,7 @@ type auditLog struct {
 }
 
 func openAuditFile(name string) (*os.File, error) {
-	return os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	return os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, vfs.PrivateFileMode)
 }
 
 func (a *auditLog) open(name string) (err error) {

@@ -62,7 +62,7 @@ func table() map[string]string {
 		"services/internal/groupsettings":       "service gen",
 		"services/internal/shape":               "rocketmq rocketmq/fastjson services/internal/mappedfile durable vfs",
 		"pkg/backoff":                           "",
-		"pkg/spawn":                             "",
+		"pkg/spawn":                             "vfs",
 		"pkg/service":                           "network vfs nearest telemetry version service/ballast service/outlet textfile units",
 		"pkg/service/outlet":                    "",
 		"pkg/service/ballast":                   "",

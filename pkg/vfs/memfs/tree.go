@@ -399,7 +399,7 @@ func (f *FS) LockShared(name string) (io.Closer, error) { return f.lock(name, os
 const exclusive = -1 // in FS.locked; others have the number of shared locks
 
 func (f *FS) lock(name string, flag int, shared bool) (io.Closer, error) {
-	h, err := f.OpenFile(name, flag, 0o644)
+	h, err := f.OpenFile(name, flag, vfs.FileMode)
 	if err != nil {
 		return nil, err
 	}

@@ -75,7 +75,7 @@ func (q *Queue) create(start int64, reserve bool) (*File, error) {
 	}
 	final := q.path(start)
 	name := cmp.Or(q.o.Temp, final)
-	h, err := q.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
+	h, err := q.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, vfs.FileMode)
 	if err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func (d folder) marks() ([]int64, error) {
 // write makes a file of what fill writes. The file is durable only after keep.
 func (d folder) write(position ledger.Position, fill func(*bufio.Writer) error) (size int64, _ error) {
 	path := d.path(position.Next - 1)
-	file, err := d.fs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := d.fs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, vfs.PrivateFileMode)
 	if err != nil {
 		return 0, err
 	}

@@ -157,7 +157,8 @@ func (f *folder) prepare(incoming, dir string) error {
 			}
 		}
 	}
-	if err := errors.Join(f.fs.MkdirAll(incoming, 0o755), f.fs.MkdirAll(filepath.Join(f.root, dir), 0o755)); err != nil {
+	target := filepath.Join(f.root, dir)
+	if err := errors.Join(f.fs.MkdirAll(incoming, vfs.DirMode), f.fs.MkdirAll(target, vfs.DirMode)); err != nil {
 		return err
 	}
 	if _, ok := f.synced.Load(dir); ok {
@@ -175,7 +176,7 @@ func (f *folder) prepare(incoming, dir string) error {
 }
 
 func (f *folder) write(name string, flag int, data []byte) error {
-	file, err := f.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|vfs.Brief|flag, 0o644)
+	file, err := f.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|vfs.Brief|flag, vfs.FileMode)
 	if err != nil {
 		return err
 	}

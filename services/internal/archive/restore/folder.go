@@ -123,7 +123,8 @@ func (f *folder) present(end int64) int64 {
 // openFile opens the file in which the log ends, with zeros from there on.
 func (f *folder) openFile() (err error) {
 	used := f.End % f.fileSize
-	if f.file, err = f.fs.OpenFile(f.path(newfolder.LogFile(f.End-used)), os.O_RDWR|os.O_CREATE, 0o644); err != nil {
+	f.file, err = f.fs.OpenFile(f.path(newfolder.LogFile(f.End-used)), os.O_RDWR|os.O_CREATE, vfs.FileMode)
+	if err != nil {
 		f.file = nil
 		return err
 	}

@@ -28,7 +28,7 @@ func (l *Log) NoteCommitted(i raft.Index) {
 		return
 	}
 	if l.note == nil {
-		if l.note, err = l.fsys.OpenFile(path(l.root, committedFile), os.O_RDWR|os.O_CREATE, 0o644); err != nil {
+		if l.note, err = l.fsys.OpenFile(path(l.root, committedFile), os.O_RDWR|os.O_CREATE, vfs.FileMode); err != nil {
 			l.note = nil
 			return
 		}

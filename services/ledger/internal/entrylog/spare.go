@@ -43,7 +43,7 @@ func (l *Log) takeSpare() {
 	if free, err := l.fsys.FreeSpace(l.root); err != nil || free < spareSize {
 		return
 	}
-	f, err := l.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|vfs.Brief, 0o644)
+	f, err := l.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return
 	}

@@ -66,7 +66,7 @@ func (f TimerFiles) List(last waiting.Entry, now time.Time, each func(AddTimer) 
 	temp := f.path(timerTemp)
 	for _, step := range []func() error{
 		func() error { return f.FS.RemoveAll(temp) },
-		func() error { return f.FS.MkdirAll(temp, 0o755) },
+		func() error { return f.FS.MkdirAll(temp, vfs.DirMode) },
 		func() error { return each(w.add) },
 		func() error { return w.unit(last, unitDeliver, w.now-60_000) }, // never read: says where the queue goes on
 		func() error { return w.flush(true) },
@@ -177,7 +177,8 @@ func (w *unitWriter) unit(e waiting.Entry, magic uint32, slot int64) error {
 // flush writes buf; complete says that its file gets no more.
 func (w *unitWriter) flush(complete bool) error {
 	pos := w.at % w.FileSize
-	file, err := w.FS.OpenFile(filepath.Join(w.path(timerTemp), mappedfile.Name(w.at-pos)), os.O_RDWR|os.O_CREATE, 0o644)
+	name := filepath.Join(w.path(timerTemp), mappedfile.Name(w.at-pos))
+	file, err := w.FS.OpenFile(name, os.O_RDWR|os.O_CREATE, vfs.FileMode)
 	if err != nil {
 		return err
 	}

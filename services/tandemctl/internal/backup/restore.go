@@ -95,7 +95,7 @@ func writeConsumers(disk vfs.FS, dir string, m *Manifest) error {
 
 // writeFile makes a durable file of that size, with zeros after data.
 func writeFile(name string, size int64, data io.Reader) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, vfs.FileMode)
 	if err != nil {
 		return err
 	}

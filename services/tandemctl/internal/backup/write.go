@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
@@ -213,7 +214,8 @@ func (a *archive) addBytes(name string, data []byte) error {
 }
 
 func (a *archive) add(name string, size int64, write func(io.Writer) (int64, error)) error {
-	if err := a.tar.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o644, ModTime: a.time}); err != nil {
+	header := &tar.Header{Name: name, Size: size, Mode: int64(vfs.FileMode), ModTime: a.time}
+	if err := a.tar.WriteHeader(header); err != nil {
 		return err
 	}
 	sum := sha256.New()

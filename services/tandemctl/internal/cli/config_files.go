@@ -90,7 +90,7 @@ func (a *app) configExport(ctx context.Context, f *exportFlags) error {
 
 // writeFiles writes the files that RocketMQ has, none where one of them exists already.
 func (a *app) writeFiles(f *exportFlags, files []*config.File) error {
-	if err := os.MkdirAll(f.dir, 0o755); err != nil {
+	if err := os.MkdirAll(f.dir, vfs.PrivateDirMode); err != nil {
 		return &usageError{fmt.Errorf("cannot make the folder of --dir: %w", err)}
 	}
 	for _, file := range files {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 func (a *app) dlqExportCommand() *cobra.Command {
@@ -46,7 +47,7 @@ func (a *app) dlqExportCommand() *cobra.Command {
 }
 
 func (a *app) exportToFile(ctx context.Context, q admin.DeadLetterQuery, name string) error {
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, vfs.PrivateFileMode)
 	if errors.Is(err, fs.ErrExist) { // it may be the last copy of messages
 		return errdefs.Newf(errdefs.AlreadyExists, "FILE_EXISTS", "%s exists", name).
 			WithRemedy("remove it, or name another file")

@@ -61,9 +61,9 @@ func (a *app) keygenCommand() *cobra.Command {
 }
 
 func (a *app) writeKey(name string, keep, group bool) error {
-	mode := fs.FileMode(0o600)
+	mode := vfs.PrivateFileMode
 	if group {
-		mode = 0o640
+		mode = vfs.FileMode
 	}
 	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	switch {

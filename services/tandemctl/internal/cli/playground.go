@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/playground"
 )
 
@@ -262,7 +263,7 @@ func (p *play) introduce() {
 	say(w)
 	p.introduceTraces(w, "put --topic demo hello")
 	file := filepath.Join(filepath.Dir(p.Nodes[0].Config), examplesFile)
-	if err := os.WriteFile(file, p.examples(endpoint), 0o600); err == nil { // it may have the admin's secret
+	if err := os.WriteFile(file, p.examples(endpoint), vfs.PrivateFileMode); err == nil { // it may have a secret
 		sayf(w, "More commands and example programs are in %s\n", file)
 	} else {
 		sayf(p.a.errOut, "tandemctl: the examples cannot be written: %v\n", err)

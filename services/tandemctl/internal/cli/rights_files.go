@@ -40,7 +40,7 @@ func (a *app) rightsExportCommand() *cobra.Command {
 		Use:   "export [FILE]",
 		Short: "Write all accounts and rules to a file or stdout, as a backup or for rights.file",
 		Long: "Write all accounts and rules to FILE or to stdout. The secrets in the export are encrypted, so it\n" +
-			"can be used only together with the cluster key.",
+			"can be used only together with the cluster key. Only its owner may read FILE.",
 		Example: "  tandemctl rights export rights.json", Args: atMostOneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRights(cmd.Context(), func(r *config.Rights) error {
@@ -78,11 +78,16 @@ func ageOf(export []byte, now time.Time) string {
 // replaceFile writes a file in one step, as a process may be reading it. What is no regular file is only written to.
 func replaceFile(name string, data []byte) error {
 	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
-		return os.WriteFile(name, data, 0o644)
+		f, err := openExport(name, os.O_TRUNC)
+		if err != nil {
+			return err
+		}
+		_, err = f.Write(data)
+		return cmp.Or(err, f.Close())
 	}
 	return writeComplete(name, func(f *os.File) error {
 		_, err := f.Write(data)
-		return cmp.Or(err, f.Chmod(0o644))
+		return err
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 func (a *app) rollbackCommand() *cobra.Command {
@@ -150,6 +151,21 @@ func (a *app) sayGap(g *client.RollbackGap) error {
 	return nil
 }
 
+// openExport opens a file for writing that only its owner may read, even if the file exists. A pipe or a device stays
+// as it is.
+func openExport(name string, flag int) (*os.File, error) {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|flag, vfs.PrivateFileMode)
+	if err != nil || flag&os.O_EXCL != 0 {
+		return f, err
+	}
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+		if err := f.Chmod(vfs.PrivateFileMode); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+	}
+	return f, nil
+}
+
 // save has write fill a new file, or stdout without a name, and reports the size with note after it. It leaves no half
 // file behind: one that failed is removed.
 func (a *app) save(name string, over bool, note string, write func(io.Writer) (int64, error)) error {
@@ -157,11 +173,11 @@ func (a *app) save(name string, over bool, note string, write func(io.Writer) (i
 		_, err := write(a.out)
 		return err
 	}
-	mode := os.O_WRONLY | os.O_CREATE | os.O_EXCL
+	mode := os.O_EXCL
 	if over {
-		mode = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+		mode = os.O_TRUNC
 	}
-	out, err := os.OpenFile(name, mode, 0o644)
+	out, err := openExport(name, mode)
 	if errors.Is(err, os.ErrExist) {
 		return usagef("%s exists; write over it with --force", name)
 	}

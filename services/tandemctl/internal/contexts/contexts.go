@@ -129,7 +129,7 @@ func (s Store) Save(name string, c Context, replace bool) (string, error) {
 }
 
 func (s Store) write(file, text string) error {
-	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+	if err := os.MkdirAll(s.Dir, vfs.PrivateDirMode); err != nil {
 		return err
 	}
 	return durable.WriteFile(vfs.OS(), file, []byte(text))

@@ -3,6 +3,8 @@ package playground
 import (
 	"os"
 	"path/filepath"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // ArchiveDir is the folder of the archive, within the folder of the playground.
@@ -33,5 +35,5 @@ func (p *Playground) prepareArchive() error {
 	if !p.Archive {
 		return nil
 	}
-	return os.MkdirAll(p.ArchiveURL(), 0o755)
+	return os.MkdirAll(p.ArchiveURL(), vfs.DirMode)
 }

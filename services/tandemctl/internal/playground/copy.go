@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // hasLog reports whether a store folder has log files.
@@ -92,7 +94,7 @@ func copyTree(from, to string) error {
 			}
 			return nil
 		case d.IsDir():
-			return os.MkdirAll(filepath.Join(to, rel), 0o755)
+			return os.MkdirAll(filepath.Join(to, rel), vfs.DirMode)
 		case rel == "lock" || !d.Type().IsRegular():
 			return nil
 		}
@@ -107,7 +109,7 @@ func copyFile(from, to string) (err error) {
 		return err
 	}
 	defer func() { _ = in.Close() }() // only read from
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, vfs.FileMode)
 	if err != nil {
 		return err
 	}

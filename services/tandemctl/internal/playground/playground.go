@@ -94,7 +94,7 @@ const MarkFile = "playground.lock"
 
 // claim makes the folder, or takes one that is empty or a playground's already, and locks it: nothing else there is touched.
 func claim(dir string) (io.Closer, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, vfs.DirMode); err != nil {
 		return nil, invalidf("cannot make the folder of --dir: %v", err)
 	}
 	names, err := os.ReadDir(dir)

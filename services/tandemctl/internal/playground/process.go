@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/spawn"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // Process is one child process, or a service within a broker's.
@@ -44,7 +45,7 @@ func (n *Process) place(dir string) error {
 	root := filepath.Join(dir, n.node)
 	n.Dir = filepath.Join(root, "data")
 	n.Config, n.LogFile = filepath.Join(root, n.service+".yaml"), filepath.Join(root, n.service+".log")
-	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
+	if err := os.MkdirAll(n.Dir, vfs.DirMode); err != nil {
 		return fmt.Errorf("make a folder for %s: %w", n.Name, err)
 	}
 	separate := n.Config
@@ -74,7 +75,7 @@ func readLast(file string, into any) error {
 func (n *Process) writeConfig() error {
 	b, err := yaml.Marshal(n.config(n))
 	if err == nil {
-		err = os.WriteFile(n.Config, b, 0o644)
+		err = os.WriteFile(n.Config, b, vfs.FileMode)
 	}
 	if err != nil {
 		return fmt.Errorf("write the configuration of %s: %w", n.Name, err)

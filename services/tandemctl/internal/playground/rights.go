@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 const (
@@ -47,7 +48,7 @@ func (p *Playground) rightsSection() *rightsSection {
 
 // prepareRights makes the key and the admin's secret, or reuses them from the last run.
 func (p *Playground) prepareRights() error {
-	if err := os.MkdirAll(filepath.Join(p.Dir, RightsDir), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(p.Dir, RightsDir), vfs.PrivateDirMode); err != nil {
 		return fmt.Errorf("make a folder for the cluster key: %w", err)
 	}
 	key, err := keep(p.KeyFile(), []byte(rights.NewKey()+"\n"))
@@ -74,7 +75,7 @@ func keep(name string, content []byte) ([]byte, error) {
 	if data, err := os.ReadFile(name); !errors.Is(err, fs.ErrNotExist) {
 		return data, err
 	}
-	return content, os.WriteFile(name, content, 0o600)
+	return content, os.WriteFile(name, content, vfs.PrivateFileMode)
 }
 
 // awaitAdmin makes the admin, also where it was changed in the last run, and waits until all processes know it.

@@ -159,7 +159,7 @@ func (k *SavedRange) copyPart(fsys vfs.FS, root string, q *mappedfile.Queue) err
 	if f == nil {
 		return nil
 	}
-	out, err := fsys.OpenFile(filepath.Join(dir, mappedfile.Name(k.From)), os.O_RDWR|os.O_CREATE, 0o644)
+	out, err := fsys.OpenFile(filepath.Join(dir, mappedfile.Name(k.From)), os.O_RDWR|os.O_CREATE, vfs.FileMode)
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func (d folder) path(name string) string { return filepath.Join(d.root, dirName,
 
 // withFile calls use with the open file. No file stays open, so that a reader notices one that was removed.
 func (d folder) withFile(name string, flag int, use func(vfs.File) error) error {
-	f, err := d.fsys.OpenFile(d.path(name), flag|vfs.Brief, 0o644)
+	f, err := d.fsys.OpenFile(d.path(name), flag|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return err
 	}

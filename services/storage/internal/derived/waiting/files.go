@@ -31,7 +31,7 @@ func position(r Ref) int64 { return r.QueueOffset % fileEntries * entrySize }
 
 // withFile opens a file for a moment: there may be thousands.
 func (f *entryFiles) withFile(name string, flag int, use func(vfs.File) error) error {
-	file, err := f.fs.OpenFile(filepath.Join(f.dir, name), flag|vfs.Brief, 0o644)
+	file, err := f.fs.OpenFile(filepath.Join(f.dir, name), flag|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (f *entryFiles) write(events []event, dirty map[string]bool) error {
 	for _, r := range runs {
 		name := fileName(r.first)
 		if !dirty[name] {
-			if err := f.fs.MkdirAll(f.dir, 0o755); err != nil {
+			if err := f.fs.MkdirAll(f.dir, vfs.DirMode); err != nil {
 				return err
 			}
 		}

@@ -17,7 +17,7 @@ const ProbeInterval = 2 * time.Second
 // A probe syncs nothing, so that it does not hold up the log on the same disk. It does not find a failing sync.
 func ProbeWritable(fsys vfs.FS, dir string) error {
 	name := filepath.Join(dir, "probe")
-	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|vfs.Brief, 0o644)
+	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return err
 	}

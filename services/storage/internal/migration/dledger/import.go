@@ -177,7 +177,7 @@ type outputFile struct {
 func createFile(fsys vfs.FS, name string) (f outputFile, err error) {
 	f = outputFile{fsys: fsys, dir: filepath.Dir(name)}
 	if err = durable.MkdirAll(fsys, f.dir); err == nil {
-		f.File, err = fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
+		f.File, err = fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, vfs.FileMode)
 	}
 	return f, err
 }

@@ -252,7 +252,7 @@ func (f *windowFiles) write(name string, parts [][]byte) error {
 	if err := durable.MkdirAll(f.fs, f.dir); err != nil {
 		return err
 	}
-	file, err := f.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
+	file, err := f.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return err
 	}

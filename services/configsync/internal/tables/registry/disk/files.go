@@ -93,7 +93,7 @@ func (d *TableFiles) RotateJournalFor(t *table.Table) error {
 // WriteTemp writes the file under its temporary name, durably.
 func (d *TableFiles) WriteTemp(data []byte) error {
 	tmp := d.path(".tmp")
-	f, err := d.fsys.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
+	f, err := d.fsys.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return fmt.Errorf("write table: %w", err)
 	}

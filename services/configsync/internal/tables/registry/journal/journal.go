@@ -210,7 +210,7 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 	data := appendRecord([]byte(magic), base)
 	number := j.nextSegmentNumber
 	j.nextSegmentNumber++ // A failed attempt may leave a file with this number.
-	f, err := j.fsys.OpenFile(j.path(number), os.O_RDWR|os.O_CREATE|os.O_EXCL|vfs.Brief, 0o644)
+	f, err := j.fsys.OpenFile(j.path(number), os.O_RDWR|os.O_CREATE|os.O_EXCL|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return 0, fmt.Errorf("begin segment: %w", err)
 	}

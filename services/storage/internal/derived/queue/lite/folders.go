@@ -217,7 +217,7 @@ func (t *Table) export(s *state, fileSize int64) error {
 			return err
 		}
 	}
-	if err := t.fsys.MkdirAll(dir, 0o755); err != nil {
+	if err := t.fsys.MkdirAll(dir, vfs.DirMode); err != nil {
 		return err
 	}
 	perFile := fileSize / queuefile.UnitSize
@@ -258,7 +258,7 @@ func (t *Table) hasGap(s *state, fileSize int64) bool {
 // exportFile writes the file that begins at the queue offset from.
 func (t *Table) exportFile(s *state, from, perFile int64) error {
 	name := filepath.Join(t.folder(s.Name), mappedfile.Name(from*queuefile.UnitSize))
-	f, err := t.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
+	f, err := t.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, vfs.FileMode)
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func unitsName(number int64) string { return "units-" + strconv.FormatInt(number
 
 func (t *Table) openUnits(flag int) error {
 	name := filepath.Join(t.dir(), unitsName(t.number))
-	f, err := t.fsys.OpenFile(name, os.O_RDWR|flag, 0o644)
+	f, err := t.fsys.OpenFile(name, os.O_RDWR|flag, vfs.FileMode)
 	if err != nil {
 		return fmt.Errorf("open the units of lite topics: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
@@ -149,7 +150,7 @@ func (r *FileList) EnsureFile(start int64) error {
 	if r.HasFileAt(start) {
 		return r.extendShortFiles()
 	}
-	if err := r.pool.fsys.MkdirAll(r.dir, 0o755); err != nil {
+	if err := r.pool.fsys.MkdirAll(r.dir, vfs.DirMode); err != nil {
 		return fmt.Errorf("make queue folder: %w", err)
 	}
 	r.DirChanged = true

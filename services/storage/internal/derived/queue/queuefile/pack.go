@@ -3,6 +3,8 @@ package queuefile
 import (
 	"errors"
 	"fmt"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // unpackChunkSize is how many bytes are copied from the packed file at a time.
@@ -33,7 +35,7 @@ func (r *FileList) Unpack() error {
 	if r.Packed() == nil {
 		return nil
 	}
-	if err := r.pool.fsys.MkdirAll(r.dir, 0o755); err != nil {
+	if err := r.pool.fsys.MkdirAll(r.dir, vfs.DirMode); err != nil {
 		return fmt.Errorf("make queue folder: %w", err)
 	}
 	r.DirChanged = true

@@ -165,7 +165,7 @@ func (s *PackedFile) Size() int64 { return s.end }
 // Add appends the items durably, and returns their entries.
 func (s *PackedFile) Add(items []QueueToPack) ([]*PackedQueue, error) {
 	if s.file == nil {
-		f, err := s.fsys.OpenFile(s.name, os.O_RDWR|os.O_CREATE, 0o644)
+		f, err := s.fsys.OpenFile(s.name, os.O_RDWR|os.O_CREATE, vfs.FileMode)
 		if err != nil {
 			return nil, fmt.Errorf("make shelf: %w", err)
 		}
@@ -217,7 +217,7 @@ func writePacked(f vfs.File, at int64, items []QueueToPack) (entries []*PackedQu
 // old ones can still be read.
 func (s *PackedFile) Rewrite(items []QueueToPack, moved func(i int, e *PackedQueue)) error {
 	temp := s.name + ".tmp"
-	f, err := s.fsys.OpenFile(temp, os.O_RDWR|os.O_CREATE, 0o644)
+	f, err := s.fsys.OpenFile(temp, os.O_RDWR|os.O_CREATE, vfs.FileMode)
 	if err != nil {
 		return fmt.Errorf("make shelf: %w", err)
 	}

@@ -89,7 +89,7 @@ func (p *Pool) create(k fileKey, size int64) (*handle, error) {
 // openFile opens a file. If no descriptor is free, it closes idle files of the pool.
 func (p *Pool) openFile(k fileKey, flag int) (vfs.File, error) {
 	for {
-		f, err := p.fsys.OpenFile(k.path(), flag, 0o644)
+		f, err := p.fsys.OpenFile(k.path(), flag, vfs.FileMode)
 		if !errors.Is(err, vfs.ErrNoDescriptor) {
 			return f, err
 		}
