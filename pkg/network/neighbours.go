@@ -19,6 +19,12 @@ func InterfaceAddresses() (all []netip.Prefix) {
 	return all
 }
 
+// HostOf returns the IP address of a connection's ip:port, or the zero Addr if the connection has none.
+func HostOf(address string) netip.Addr {
+	at, _ := netip.ParseAddrPort(address) // It is zero then.
+	return at.Addr().Unmap().WithZone("")
+}
+
 // sharedRange is RFC 6598's, which Kubernetes clusters and overlay networks use as a private range.
 var sharedRange = netip.MustParsePrefix("100.64.0.0/10")
 

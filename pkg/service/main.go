@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service/ballast"
 	"github.com/tandemlog/tandem/pkg/service/outlet"
 	"github.com/tandemlog/tandem/pkg/telemetry"
@@ -82,6 +83,9 @@ type Spec[C any] struct {
 	Flags []string
 	// Derive gives the keys that follow from others their values, before Validate; may be nil.
 	Derive func(*C, Deriver) error
+	// Metrics says, after Validate, who may read /metrics, and whether it hides names unless the user has chosen. If it
+	// is nil, everyone may read all.
+	Metrics func(*C) (readers *network.Neighbours, hideNames bool)
 	// Validate checks what types cannot. Errors by errdefs.Invalid name the key; the shell adds where its value came from.
 	Validate func(*C) error
 	// Health asks the running service named by the configuration, for -health; nil: there is no -health.
@@ -274,8 +278,16 @@ func loadConfig[C any](spec *Spec[C], cfg *C, s *settings, flags *flagValues, p 
 	if err := errors.Join(errs...); err != nil {
 		return errors.Join(s.withSources(err), s.unseen)
 	}
+	if c := commonOf(cfg); c != nil && spec.Metrics != nil {
+		var hide bool
+		if c.Telemetry.Neighbours, hide = spec.Metrics(cfg); hide {
+			Deriver{s}.Default(hideNamesKey, true, "rights.mode")
+		}
+	}
 	return nil
 }
+
+const hideNamesKey = "telemetry.hideNames"
 
 func envPrefix(name string) string { return "TANDEM_" + envName(name) + "_" }
 

@@ -91,7 +91,11 @@ func (s *settings) printFields(w io.Writer, fields []*field, indent string) erro
 		if from := s.sources[f.key]; from != "" {
 			source = "  # " + from
 		}
-		if _, err := fmt.Fprintf(w, "%s%s%s: %s%s\n", doc, indent, f.name, strings.TrimSpace(string(text)), source); err != nil {
+		line := f.name + ": " + strings.TrimSpace(string(text))
+		if f.key == hideNamesKey && source == "" { // A copy must not ask for names once ACLs are enforced.
+			line = "# " + line
+		}
+		if _, err := fmt.Fprintf(w, "%s%s%s%s\n", doc, indent, line, source); err != nil {
 			return err
 		}
 	}

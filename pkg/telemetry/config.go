@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // Exporters of spans; OTLP takes the metrics too.
@@ -53,7 +54,7 @@ type Config struct {
 	LogFormat string `yaml:"logFormat"`
 	// DebugListen is the address of metrics, health and pprof; empty: none.
 	DebugListen string `yaml:"debugListen"`
-	// HideNames keeps the series that name a topic or a consumer group from /metrics. A collector still gets them.
+	// HideNames keeps the names of topics and consumer groups from /metrics. A collector still gets them.
 	HideNames bool `yaml:"hideNames"`
 	// Instance is service.instance.id; empty: made of host and process.
 	Instance string `yaml:"instance"`
@@ -63,6 +64,9 @@ type Config struct {
 	// Group says to which nodes the process belongs, such as cluster and broker: attributes tandem.NAME of the resource, which /metrics
 	// shows as labels tandem_NAME of target_info. Metrics without labels keep matching `up` in queries.
 	Group map[string]string `yaml:"-"`
+
+	// Neighbours may read /metrics; nil: everyone may.
+	Neighbours *network.Neighbours `yaml:"-"`
 
 	LogWriter  io.Writer `yaml:"-"` // nil: standard error
 	SpanWriter io.Writer `yaml:"-"` // of the stdout exporter; nil: standard output
@@ -86,9 +90,10 @@ var Docs = map[string]string{
 		"traces that a caller has sampled or requested, do not count. 0 means no limit; 100 suits production.",
 	"logLevel":  "The lowest level of the lines that the process logs: debug, info, warn or error.",
 	"logFormat": "The format of the lines that the process logs: text or json.",
-	"debugListen": "The address of the debug port, which serves metrics, health checks and profiles without a " +
-		"login. An empty value closes the port.",
-	"hideNames": "If true, /metrics leaves out the series that name a topic or a consumer group.",
+	"debugListen": "The address of the debug port, which has no login. It serves health checks to everyone, " +
+		"metrics to private addresses and `rights.openTo`, and profiles to loopback. An empty value closes the port.",
+	"hideNames": "If true, /metrics names no topic and no consumer group. Unless you set it, it is true where " +
+		"`rights.mode` is enforce.",
 	"instance": "The value of service.instance.id in traces and metrics. If it is empty, the value is made from " +
 		"the host name and the process id.",
 	"shutdownTimeout": "How long a stopping process may take to send its last traces and metrics. 0 means 2s.",

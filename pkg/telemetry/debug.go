@@ -9,13 +9,17 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 const (
@@ -70,22 +74,54 @@ func (t *Telemetry) serveDebug(ctx context.Context) error {
 	return nil
 }
 
+// debugPaths returns the handlers of the debug port by their patterns.
+func (t *Telemetry) debugPaths() map[string]http.Handler {
+	say := func(text string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, text) }
+	}
+	metrics := promhttp.HandlerFor(prometheus.GathererFunc(t.gather), promhttp.HandlerOpts{Registry: t.registry})
+	return map[string]http.Handler{
+		"GET /{$}":                 say("/metrics\n/healthz\n/readyz\n/debug/pprof/"),
+		"GET /healthz":             say("ok"),
+		"GET /readyz":              http.HandlerFunc(t.serveReady),
+		"GET /metrics":             only(t.near.IsNear, notNear, metrics),
+		"GET /debug/pprof/":        onlyLoopback(pprof.Index),
+		"GET /debug/pprof/cmdline": onlyLoopback(pprof.Cmdline),
+		"GET /debug/pprof/profile": onlyLoopback(pprof.Profile),
+		"GET /debug/pprof/symbol":  onlyLoopback(pprof.Symbol),
+		"POST /debug/pprof/symbol": onlyLoopback(pprof.Symbol),
+		"GET /debug/pprof/trace":   onlyLoopback(pprof.Trace),
+	}
+}
+
 func (t *Telemetry) debugHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.GathererFunc(t.gather),
-		promhttp.HandlerOpts{Registry: t.registry}))
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, "ok") })
-	mux.HandleFunc("GET /readyz", t.serveReady)
-	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
-	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("POST /debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, http.StatusOK, "/metrics\n/healthz\n/readyz\n/debug/pprof/")
-	})
+	for pattern, handler := range t.debugPaths() {
+		mux.Handle(pattern, handler)
+	}
 	return mux
+}
+
+const (
+	notNear = "Metrics are served only to private addresses and this machine's subnets. " +
+		"Add your address to rights.openTo."
+	notLoopback = "Profiles are served only to loopback. " +
+		"Ask on the machine itself at 127.0.0.1, or through `ssh -L` or `kubectl port-forward`."
+)
+
+func onlyLoopback(next http.HandlerFunc) http.Handler {
+	return only(netip.Addr.IsLoopback, notLoopback, next)
+}
+
+// only serves the callers whose address is admitted, and tells the others what to do.
+func only(admits func(netip.Addr) bool, remedy string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if from := network.HostOf(r.RemoteAddr); !admits(from) {
+			answer(w, http.StatusForbidden, fmt.Sprintf("The address %s is refused. %s", from, remedy))
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // gather returns what /metrics shows.
@@ -96,16 +132,40 @@ func (t *Telemetry) gather() ([]*dto.MetricFamily, error) {
 	}
 	isName := func(l *dto.LabelPair) bool { return l.GetName() == "topic" || l.GetName() == "consumer_group" }
 	hasName := func(m *dto.Metric) bool { return slices.ContainsFunc(m.GetLabel(), isName) }
-	return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool {
-		return slices.ContainsFunc(f.GetMetric(), hasName)
-	}), err
+	var shown []*dto.MetricFamily
+	for _, f := range all {
+		if slices.ContainsFunc(f.GetMetric(), hasName) {
+			if f.GetType() != dto.MetricType_GAUGE { // A sum of counters would fall with each deleted topic.
+				continue
+			}
+			f.Metric = []*dto.Metric{{Gauge: &dto.Gauge{Value: new(total(f))}}}
+		}
+		shown = append(shown, f)
+	}
+	return shown, err
+}
+
+// total stands for all series of a gauge, so that its alerts still fire: the highest age, or else the sum.
+func total(f *dto.MetricFamily) (value float64) {
+	for _, m := range f.GetMetric() {
+		if strings.HasSuffix(f.GetName(), "_seconds") {
+			value = max(value, m.GetGauge().GetValue())
+		} else {
+			value += m.GetGauge().GetValue()
+		}
+	}
+	return value
 }
 
 func (t *Telemetry) serveReady(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
 	defer cancel()
 	if err := t.Ready(ctx); err != nil {
-		answer(w, http.StatusServiceUnavailable, err.Error())
+		why := "not ready"
+		if t.near.IsNear(network.HostOf(r.RemoteAddr)) { // The error may name nodes and files.
+			why = err.Error()
+		}
+		answer(w, http.StatusServiceUnavailable, why)
 		return
 	}
 	answer(w, http.StatusOK, "ok")

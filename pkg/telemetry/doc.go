@@ -3,6 +3,7 @@
 // Open makes them; Run serves the debug listener (/metrics for Prometheus, /healthz, /readyz, /debug/pprof) until its
 // context ends and then flushes within a budget of its own. Spans and metrics go to an OTLP collector, spans to standard
 // output, or nowhere, as Config and OpenTelemetry's variables say. Metrics are always at /metrics.
+// The listener has no login, so each path is served by the caller's address.
 //
 // Telemetry must never hurt what it watches:
 //

@@ -32,6 +32,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/internal/sampling"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // Scope is the name of this package's meter.
@@ -54,6 +55,7 @@ type Telemetry struct {
 	sampler  *sampling.Sampler
 	meters   *sdkmetric.MeterProvider
 	registry *prometheus.Registry
+	near     *network.Neighbours
 	nameless bool         // see Config.HideNames
 	debug    net.Listener // nil without debug listener
 	ready    atomic.Pointer[func(context.Context) error]
@@ -72,6 +74,7 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 		Logger:   NewLogger(&c),
 		budget:   c.ShutdownTimeout,
 		registry: prometheus.NewRegistry(),
+		near:     c.Neighbours,
 		nameless: c.HideNames,
 	}
 	t.budget = cmp.Or(t.budget, DefaultShutdown)

@@ -423,7 +423,7 @@ groups:
             Its log names them. Either the proxy lists a node under the wrong group, or a storage has no topic table:
             set its configsync.address, and start that config sync node.
 
-      # Consumer groups
+      # Consumer groups. With telemetry.hideNames, the series are totals without these labels.
 
       - alert: TandemConsumerBehind
         expr: |
@@ -433,9 +433,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.consumer_group }} has not finished a message of {{ $labels.topic }} in {{ $value | humanizeDuration }}."
+          summary: "{{ or $labels.consumer_group `A consumer group` }} has not finished a message of {{ or $labels.topic `a topic` }} in {{ $value | humanizeDuration }}."
           runbook: >-
-            `tandemctl group describe {{ $labels.consumer_group }}` shows the members, and for each queue the message that
+            `tandemctl group describe {{ or $labels.consumer_group "GROUP" }}` shows the members, and for each queue the message that
             holds it up. Start or add consumers, or mend what fails. Delete a group that is no longer used.
 
       - alert: TandemDeadLetters
@@ -446,11 +446,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.consumer_group }} has {{ $value }} dead letters."
+          summary: "{{ or $labels.consumer_group `A consumer group` }} has {{ $value }} dead letters."
           runbook: >-
-            `tandemctl dlq list --group {{ $labels.consumer_group }}` shows them. Mend the consumer, and send them back with
-            `tandemctl dlq resend --group {{ $labels.consumer_group }} --all`. To give them up, delete the topic
-            %DLQ%{{ $labels.consumer_group }}.
+            `tandemctl dlq list --group {{ or $labels.consumer_group "GROUP" }}` shows them. Mend the consumer, and send them back with
+            `tandemctl dlq resend --group {{ or $labels.consumer_group "GROUP" }} --all`. To give them up, delete the topic
+            %DLQ%{{ or $labels.consumer_group "GROUP" }}.
 
       - alert: TandemMessagesRemoved
         expr: |
@@ -459,7 +459,7 @@ groups:
           ) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Retention removed {{ $value }} messages of {{ $labels.topic }} before {{ $labels.consumer_group }} had them."
+          summary: "Retention removed {{ $value }} messages of {{ or $labels.topic `a topic` }} before {{ or $labels.consumer_group `a consumer group` }} had them."
           runbook: >-
             They are lost to this group, unless a backup has them. Give the log more room, or add consumers. The count
             lasts until `tandemctl offset reset` moves the group.

@@ -105,6 +105,11 @@ func (c *Caller) withoutAccounts(s *state, why error) (*rights.Identity, error) 
 	return nil, errKeyNeeded
 }
 
+// ForMetrics returns who may read /metrics, which has no login, and whether it hides names by default.
+func (s *Section) ForMetrics() (readers *network.Neighbours, hideNames bool) {
+	return s.Neighbours(network.InterfaceAddresses), s.Mode == Enforce
+}
+
 // Neighbours returns the addresses that are served without credentials; nil where all are. The section is validated.
 func (s *Section) Neighbours(interfaces func() []netip.Prefix) *network.Neighbours {
 	if s.Mode == Off {

@@ -26,6 +26,7 @@ func Spec(version string) service.Spec[Config] {
 		NewConfig: defaultConfig, Docs: docs(), Foreign: foreign(), Properties: true, Flags: []string{"node"},
 		Derive:   func(c *Config, d service.Deriver) error { return c.derive(d, thisMachine()) },
 		Validate: (*Config).Validate,
+		Metrics:  (*Config).forMetrics,
 		Health: func(ctx context.Context, c *Config) error {
 			if c.Storage.WitnessOnly() {
 				return storage.Spec("").Health(ctx, &c.Storage)

@@ -3,6 +3,7 @@ package app
 import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
@@ -26,4 +27,10 @@ func (c *Config) checkRights() error {
 			WithRemedy("set rights.mode at the top; a section may then choose between audit and enforce")
 	}
 	return nil
+}
+
+// forMetrics hides names if any of the services enforces ACLs, because they share one debug port.
+func (c *Config) forMetrics() (readers *network.Neighbours, hideNames bool) {
+	readers, hideNames = c.Storage.Rights.ForMetrics()
+	return readers, hideNames || c.ConfigSync.Rights.Mode == authz.Enforce || c.Proxy.Rights.Mode == authz.Enforce
 }

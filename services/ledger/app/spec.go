@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
@@ -15,6 +16,7 @@ func Spec(version string) service.Spec[Config] {
 			"need it.",
 		NewConfig: defaultConfig, Docs: docs,
 		Validate: (*Config).Validate,
+		Metrics:  func(c *Config) (*network.Neighbours, bool) { return c.Rights.ForMetrics() },
 		Health: func(ctx context.Context, c *Config) error {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
@@ -19,6 +20,7 @@ func Spec(version string) service.Spec[Config] {
 			return nil
 		},
 		Validate: (*Config).Validate,
+		Metrics:  func(c *Config) (*network.Neighbours, bool) { return c.Rights.ForMetrics() },
 		Health: func(ctx context.Context, c *Config) error {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},

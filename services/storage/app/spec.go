@@ -5,6 +5,7 @@ import (
 	_ "time/tzdata" // deleteWhen follows TZ also in an image without time zones
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
@@ -15,6 +16,7 @@ func Spec(version string) service.Spec[Config] {
 		Summary:   "Stores the messages of one node, and replicates them within its broker group.",
 		NewConfig: defaultConfig, Docs: docs, Foreign: rocketMQ,
 		Derive: derive, Validate: (*Config).Validate,
+		Metrics: func(c *Config) (*network.Neighbours, bool) { return c.Rights.ForMetrics() },
 		Health: func(ctx context.Context, c *Config) error {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},
