@@ -19,6 +19,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/console"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/traces"
 )
@@ -32,6 +34,7 @@ type consoleFlags struct {
 	listen, cert, key string
 	otlpListen        string
 	ledger, allow     []string
+	openTo            []string
 	allowResend       bool
 }
 
@@ -74,6 +77,8 @@ func (a *app) consoleCommand() *cobra.Command {
 	fs.StringVar(&f.otlpListen, "otlp-listen", "",
 		"receive OTLP traces by gRPC and HTTP at this `address` (host:port)")
 	fs.StringSliceVar(&f.Hosts, "host", nil, "host `names` that browsers may use for the console, besides its address")
+	fs.StringSliceVar(&f.openTo, "open-to", nil,
+		"IP `ranges` to serve, besides private addresses and this machine's subnets")
 	fs.StringSliceVar(&f.allow, "allow", nil, "`actions` to offer: all, or some of resend, send, offsets, topics, groups")
 	fs.BoolVar(&f.allowResend, "allow-changes", false, "the same as --allow resend; it allows no other action")
 	fs.StringVar(&f.cert, "https-cert", "", "serve HTTPS with the certificate in this PEM `file`")
@@ -89,6 +94,10 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 	}
 	if f.Allow, err = console.ParsePermits(f.allow); err != nil {
 		return wrapUsage(err)
+	}
+	f.Neighbours = &network.Neighbours{Interfaces: network.InterfaceAddresses}
+	if f.Neighbours.Further, err = rights.ParseSources(f.openTo...); err != nil {
+		return usagef("--open-to: %s", errdefs.As(err).Msg)
 	}
 	o := a.clusterOptions()
 	o.Ledger, o.OnRetry, o.Credentials = trimmed(f.ledger), nil, nil
@@ -126,7 +135,7 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 			sayf(a.errOut, "The OTLP port has neither TLS nor a login. All who reach it can add spans.\n")
 		}
 		f.Traces = traces.NewStore()
-		servers.Go(func() error { return traces.Serve(ctx, otlp, f.Traces) })
+		servers.Go(func() error { return traces.Serve(ctx, otlp, f.Traces, f.Neighbours) })
 	}
 	servers.Go(func() error { return a.watchConsoleCertificates(ctx, f) })
 	servers.Go(func() error { return console.Serve(ctx, l, f.Options) })

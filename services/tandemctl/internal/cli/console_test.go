@@ -25,6 +25,7 @@ func TestConsoleRefusesWrongFlags(t *testing.T) {
 		"--https-cert /none --https-key k":        "/none",
 		"--allow topics,reset":                    `"reset" is no action`,
 		"--listen 127.0.0.1:0 --otlp-listen 4317": `--otlp-listen "4317" is not host:port`,
+		"--open-to office":                        `--open-to: "office" is neither`,
 		"--addr no-port":                          "no-port",
 	} {
 		if r := ctl(t, s.Addr(), "", strings.Fields("console "+args)...); r.code != 2 || !strings.Contains(r.err, want) {

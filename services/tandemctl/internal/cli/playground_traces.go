@@ -20,7 +20,7 @@ func (p *play) start(ctx context.Context) error {
 		return p.Start(ctx)
 	}
 	store := traces.NewStore()
-	receive := func(ctx context.Context, l net.Listener) error { return traces.Serve(ctx, l, store) }
+	receive := func(ctx context.Context, l net.Listener) error { return traces.Serve(ctx, l, store, nil) }
 	if err := p.serve(ctx, p.OTLPListen, receive); err != nil {
 		return err
 	}

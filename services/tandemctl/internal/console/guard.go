@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // policy lets a page load only what the console serves, and run no script or style that stands in the page.
@@ -16,8 +18,8 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 // maxHeader and maxForm bound a request, in bytes. A form can need three times the bytes of a test message's body.
 const maxHeader, maxForm = 64 << 10, 4 * bodyBytes
 
-// guard refuses requests that another site may have caused, and sets the headers of all answers.
-func guard(hosts []string, next http.Handler) http.Handler {
+// guard refuses requests from afar and those that another site may have caused, and sets the headers of all answers.
+func guard(near *network.Neighbours, hosts []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", policy)
@@ -26,7 +28,10 @@ func guard(hosts []string, next http.Handler) http.Handler {
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
-		switch {
+		switch from := network.HostOf(r.RemoteAddr); {
+		case !near.IsNear(from):
+			http.Error(w, "The console serves only private addresses and its machine's subnets. To admit yours, start it "+
+				"with --open-to "+from.String()+".", http.StatusForbidden)
 		case !ownHost(r, hosts):
 			http.Error(w, "The Host header does not name this console. If the name is right, start the console with "+
 				"--host NAME.", http.StatusForbidden)

@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/traces"
 )
@@ -40,6 +41,8 @@ type Options struct {
 	Open Opener
 	// Hosts are the names under which the console may be called, besides loopback and the address that it listens on.
 	Hosts []string
+	// Neighbours may visit the console; nil: everyone may.
+	Neighbours *network.Neighbours
 	// Allow are the actions that the console offers; none: it is read-only.
 	Allow Permits
 	// Traces has the traces to show. If it is nil, their page says how to turn them on.
@@ -177,7 +180,7 @@ func (s *server) handler() http.Handler {
 	mux.Handle("GET /", s.show("", func(*http.Request, *view) (page, error) {
 		return page{}, errdefs.New(errdefs.NotFound, "NO_SUCH_PAGE", "the console has no such page")
 	}))
-	return guard(s.Hosts, mux)
+	return guard(s.Neighbours, s.Hosts, mux)
 }
 
 // page is what the layout shows.

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc"
 	_ "google.golang.org/grpc/encoding/gzip" // Exporters may compress their calls.
 	"google.golang.org/protobuf/proto"
+
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // The bounds of the receiver.
@@ -32,9 +34,10 @@ const (
 
 const protobufType = "application/x-protobuf"
 
-// Serve receives OTLP traces over gRPC and over HTTP on l, until ctx ends. It closes l.
-func Serve(ctx context.Context, l net.Listener, store *Store) error {
+// Serve receives OTLP traces from near addresses, over gRPC and over HTTP on l, until ctx ends. It closes l.
+func Serve(ctx context.Context, l net.Listener, store *Store, near *network.Neighbours) error {
 	r := newReceiver(store)
+	r.near = near
 	defer r.grpc.Stop()
 	server := &http.Server{
 		Handler: r, Protocols: new(http.Protocols),
@@ -59,6 +62,7 @@ type receiver struct {
 	collectorv1.UnimplementedTraceServiceServer
 
 	store   *Store
+	near    *network.Neighbours
 	grpc    *grpc.Server
 	working chan struct{} // It has a token for each request that is being read or stored.
 }
@@ -72,6 +76,11 @@ func newReceiver(store *Store) *receiver {
 
 // ServeHTTP implements http.Handler.
 func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
+	if from := network.HostOf(request.RemoteAddr); !r.near.IsNear(from) {
+		http.Error(w, "This port serves only private addresses and its machine's subnets. To admit yours, start the "+
+			"console with --open-to "+from.String()+".", http.StatusForbidden)
+		return
+	}
 	select {
 	case r.working <- struct{}{}:
 		defer func() { <-r.working }()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +26,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
+
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 func must[T any](value T, err error) T {
@@ -36,7 +39,7 @@ func must[T any](value T, err error) T {
 
 func serve(t *testing.T) (_ *Store, address string) {
 	store, l, served := NewStore(), must(net.Listen("tcp", "127.0.0.1:0")), make(chan error)
-	go func() { served <- Serve(t.Context(), l, store) }()
+	go func() { served <- Serve(t.Context(), l, store, nil) }()
 	t.Cleanup(func() {
 		if err := <-served; err != nil {
 			t.Error(err)
@@ -112,6 +115,18 @@ func TestExcessiveRequestsAreRefused(t *testing.T) {
 	large.Name = large.GetName()[:maxRequestBytes/2]
 	if _, err := client.Export(t.Context(), requestOf(large)); err != nil || store.Stats().Spans != 1 {
 		t.Errorf("after a request within the bounds, the store has %+v: %v", store.Stats(), err)
+	}
+}
+
+func TestSpansComeOnlyFromNearAddresses(t *testing.T) {
+	r, valid := newReceiver(NewStore()), must(proto.Marshal(requestOf(newSpan(1, 1, 0))))
+	r.near = &network.Neighbours{} // The requests of httptest come from 192.0.2.1.
+	if got := post(r, "/v1/traces", bytes.NewReader(valid)); got != 403 || r.store.Stats().Spans > 0 {
+		t.Errorf("from a public address, the status is %d, and the store has %+v", got, r.store.Stats())
+	}
+	r.near.Further = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
+	if got := post(r, "/v1/traces", bytes.NewReader(valid)); got != 200 {
+		t.Errorf("with --open-to, the status is %d", got)
 	}
 }
 
