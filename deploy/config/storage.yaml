@@ -27,11 +27,13 @@ telemetry:
   logLevel: info
   # The format of the lines that the process logs: text or json.
   logFormat: text
-  # The address of the debug port, which serves metrics, health checks and profiles without a login.
-  # An empty value closes the port.
+  # The address of the debug port, which has no login. It serves health checks to everyone, metrics
+  # to private addresses and `rights.openTo`, and profiles to loopback. An empty value closes the
+  # port.
   debugListen: "127.0.0.1:10913"
-  # If true, /metrics leaves out the series that name a topic or a consumer group.
-  hideNames: false
+  # If true, /metrics names no topic and no consumer group. Unless you set it, it is true where
+  # `rights.mode` is enforce.
+  # hideNames: false
   # The value of service.instance.id in traces and metrics. If it is empty, the value is made from
   # the host name and the process id.
   instance: ""
