@@ -8,3 +8,5 @@ storePathRootDir: /var/lib/tandem
 fileReservedTime: 72h # Without this key, messages are kept for ever.
 telemetry:
   debugListen: ":10913" # Metrics and health checks need no login, so keep this port in a private network.
+rights:
+  keyFile: /etc/tandem/cluster.key # `tandemctl rights keygen` makes this file. All machines get the same one.

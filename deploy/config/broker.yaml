@@ -6,7 +6,5 @@ storePathRootDir: /var/lib/tandem
 fileReservedTime: 72h # Without this key, messages are kept for ever.
 telemetry:
   debugListen: ":10913" # Metrics and health checks need no login, so keep this port in a private network.
-# rights:                            # ACLs are off by default.
-#   mode: enforce                    # With audit, a call that lacks a right is logged and still served.
-#   keyFile: /etc/tandem/cluster.key # `tandemctl rights keygen` makes this file. All nodes get the same one.
-#   allowPlainText: true             # Set this only if you run without TLS, in a network that you trust.
+rights:
+  keyFile: /etc/tandem/cluster.key # `tandemctl rights keygen` makes this file. All machines get the same one.

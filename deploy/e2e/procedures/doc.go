@@ -11,7 +11,8 @@
 //   - Separate services (deploy/docs/guides/install-services.md): `install-services`, `add-services`,
 //     `remove-services`.
 //   - Upgrade (deploy/docs/UPGRADE.md), from 0.9.0: `upgrade`, `upgrade-pair`, `upgrade-services`, `upgrade-ledger`;
-//     `upgrade-old-settings` begins with local routes and a standby that lists itself.
+//     `upgrade-open-standby` begins with a standby that lists itself, and `upgrade-old-settings` also with local routes.
+//     These clusters begin open, and get the cluster key in two rounds of restarts.
 //   - The same page, back to 0.9.0: `roll-back-pair`, `roll-back-ledger`; `roll-back` and `roll-back-crash`, each also
 //     with `-services`.
 //   - Change nodes (deploy/docs/guides/change-cluster.md): `add-node`, `remove-node`, `replace-node`.
@@ -29,6 +30,7 @@
 //
 // At the end, exactly the expected units must be enabled and running, with the right release's programs and unit files
 // and with their present configuration. The status must report no problem, and the nodes' commit logs must be equal.
+// With this release, a machine without credentials must be refused a backup, the deletion of a topic, and a purge.
 //
 // Before `roll-back`, this release changes its master and its accounts, and stores a large table of idle consumer
 // groups. Version 0.9.0 must have all of that, and the offset of a waiting consumer group. `roll-back-crash` also has a
@@ -74,9 +76,10 @@
 //	<!-- on: mq-0 mq-1 -->                  the lines are run as root on mq-0, and then on mq-1
 //	<!-- on: nodes; order: master last -->  they are run on all machines that store messages, the slaves first
 //	<!-- on: slaves -->                     they are run on each slave but the standby; "master" works likewise
+//	<!-- on: servers -->                    they are run on each machine that runs a unit, such as a witness
 //	<!-- on: mq-0; exit: 1 -->              the command has to end with this exit code
 //	<!-- on: mq-0; after: 10s -->           the reader needs that long to get to the block
-//	<!-- on: mq-0; edit: FILE -->           the block's YAML keys are set in the file, which may be new
+//	<!-- on: mq-0; edit: FILE -->           the block's YAML keys are set in the file, which may be new or a pattern
 //	<!-- on: mq-0; shows: FILE -->          the file must have exactly the block's keys and values
 //	<!-- on: mq-0; check: REASON -->        the block only checks something
 //	<!-- on: mq-0; precaution: REASON -->   the block prevents something that does not happen in the scene

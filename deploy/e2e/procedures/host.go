@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -66,10 +67,12 @@ func (h *host) shell(ctx context.Context, line string, exitCode int) string {
 	return string(output)
 }
 
-// unpack gives the operator the programs and the example files of a release, and a new terminal.
+// unpack gives the operator the programs and the example files of a release, and a new terminal. That keeps only the
+// variable that the install guide puts into the shell's profile.
 func (h *host) unpack(ctx context.Context, release string) {
 	h.shell(ctx, "rm -rf bin deploy; ln -s releases/"+release+"/bin .; cp -r releases/"+release+"/deploy .", 0)
-	must.Do(os.Remove(h.file(".exported")))
+	profile := regexp.MustCompile(`(?m)^declare -x ` + keyFileVariable + `=.*`).FindString(h.read(".exported"))
+	must.Do(os.WriteFile(h.file(".exported"), []byte(profile), 0o600))
 }
 
 // file returns the name by which the harness reaches a file of the machine.
@@ -87,6 +90,17 @@ func (h *host) read(name string) string {
 		must.Do(err)
 	}
 	return string(text)
+}
+
+// expand returns the files that a name with * matches. Any other name stands for itself, as the file may be new.
+func (h *host) expand(name string) (names []string) {
+	if !strings.Contains(name, "*") {
+		return []string{name}
+	}
+	for _, file := range must.Get(filepath.Glob(h.file(name))) {
+		names = append(names, path.Join(path.Dir(name), path.Base(file)))
+	}
+	return names
 }
 
 // edit sets the keys of a YAML block in a file.

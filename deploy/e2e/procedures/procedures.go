@@ -1,6 +1,7 @@
 package procedures
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path"
@@ -15,7 +16,7 @@ type procedure struct {
 	name string
 	// setup leads to the state in which the task begins. Other procedures put its sections to the test.
 	setup, task []section
-	// from is the earlier release that the setup installs, if it is set.
+	// from is the earlier release that the setup installs by its own install guide, if it is set.
 	from string
 	// to is the earlier release that the task goes back to, if it is set.
 	to       string
@@ -32,6 +33,8 @@ type procedure struct {
 type section struct {
 	page     string // below deploy/docs
 	headings []string
+	// manual is the folder of the pages, if they are not this release's.
+	manual string
 	// release is set if the section is followed with the files of another release than the rest of the task.
 	release string
 	// renumbered repeats a ledger's example for later members: with 1, n1 takes the place of n0, and so on.
@@ -63,7 +66,7 @@ func (s section) beforeCommand(command string, event func(context.Context, *site
 
 // instructions reads the section from its page.
 func (s section) instructions(form string) []instruction {
-	text := renumber(string(must.Get(os.ReadFile(filepath.Join(docs, s.page)))), s.renumbered)
+	text := renumber(string(must.Get(os.ReadFile(filepath.Join(cmp.Or(s.manual, docs), s.page)))), s.renumbered)
 	return inForm(inLayout(must.Get(readInstructions(path.Base(s.page), text, s.headings)), s.isPair), form)
 }
 
@@ -99,7 +102,8 @@ func brokerProcedures() []procedure {
 	add := newSection(changePage, four, "Add a node")
 	return []procedure{
 		upgradeWithOldSettings(install),
-		upgradeOf("upgrade", install, "Upgrade brokers"),
+		upgradeWithOpenStandby("upgrade-open-standby", install),
+		upgradeOfOpen("upgrade", install, "Upgrade brokers"),
 		{name: "install", task: []section{install}},
 		{name: "add-node", setup: []section{install}, task: []section{add}},
 		{name: "remove-node", setup: []section{install, add}, task: []section{
@@ -127,7 +131,7 @@ func pairProcedures() []procedure {
 	drill := newSection(page, pair.check, "6. Test a failover")
 	return []procedure{
 		{name: "install-pair", sendsMayFail: masterCrashes, task: []section{install, drill}},
-		upgradeOf("upgrade-pair", install, "Upgrade brokers", "Upgrade a witness"),
+		upgradeOfOpen("upgrade-pair", install, "Upgrade brokers", "Upgrade a witness"),
 		rollBackOf("roll-back-pair", install, "Upgrade brokers", "Upgrade a witness"),
 	}
 }
@@ -142,7 +146,7 @@ func serviceProcedures() []procedure {
 		}},
 		{name: "add-services", setup: []section{install}, task: []section{add}},
 		{name: "install-services", task: []section{install}},
-		upgradeOf("upgrade-services", install, "Upgrade separate services"),
+		upgradeOfOpen("upgrade-services", install, "Upgrade separate services"),
 	}
 }
 
@@ -160,9 +164,10 @@ func ledgerProcedures() []procedure {
 	return []procedure{
 		{name: "install-ledger", isLedger: true, task: []section{install}},
 		{name: "change-ledger", isLedger: true, setup: []section{install}, task: changes},
-		{name: "upgrade-ledger", isLedger: true, from: lastRelease, setup: []section{install}, task: []section{
-			newSection(upgradePage, install.reached, "Upgrade a ledger"), changes[0],
-		}},
+		{
+			name: "upgrade-ledger", isLedger: true, from: lastRelease, setup: []section{install},
+			task: append(inTwoRounds(newSection(upgradePage, install.reached, "Upgrade a ledger")), changes[0]),
+		},
 		rollBackLedger(install),
 		{name: "recover-ledger", isLedger: true, setup: []section{install, changes[0]}, task: []section{
 			newSection(page, changes[0].reached, "Recover from the loss of a majority").after(loseLedgerMajority),

@@ -17,7 +17,6 @@ import (
 const (
 	operatorAccount, applicationAccount, accountSecret = "alice", "shop", "the-secret-of-this-run"
 
-	keyFile        = "/etc/tandem/cluster.key"
 	enforcedRights = "rights: {mode: enforce, allowPlainText: true, keyFile: " + keyFile + "}"
 
 	// archivedInvoices is the number of invoices that only the archive has.
@@ -55,7 +54,9 @@ func (s *site) export(variables ...string) {
 // secure turns ACLs on in a new broker group. It also limits the logs to three files, so that old messages leave.
 func secure(ctx context.Context, s *site) {
 	first, units := s.host("mq-0"), s.started()
-	first.shell(ctx, "tandemctl rights keygen "+keyFile, 0)
+	if s.release == lastRelease { // Its install guides make no key.
+		first.shell(ctx, "tandemctl rights keygen "+keyFile, 0)
+	}
 	for _, u := range slices.Backward(units) {
 		u.kill()
 		must.Do(os.WriteFile(u.host.file(keyFile), []byte(first.read(keyFile)), 0o600))

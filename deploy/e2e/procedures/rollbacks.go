@@ -16,6 +16,8 @@ import (
 // This file has the procedures that take what this release has installed and written back to the last release.
 
 const (
+	adaptSettings = "Adapt the settings to 0.9.0"
+
 	groupsFile = "/var/lib/tandem/config/subscriptionGroup.json"
 	// abandonedGroups fill several MiB of groupsFile, so that a node rewrites it only about twice a minute.
 	abandonedGroups = 6000
@@ -33,7 +35,7 @@ func rollBackOf(name string, install section, headings ...string) procedure {
 	return procedure{
 		name: name, to: lastRelease, setup: []section{install},
 		task: []section{
-			newSection(upgradePage, hasBackup("before-rollback.tar"), "Roll back"),
+			newSection(upgradePage, hasBackup("before-rollback.tar"), "Roll back", adaptSettings),
 			newSection(upgradePage, install.reached, headings...),
 		},
 	}
@@ -63,6 +65,7 @@ func (p protection) rollBackAfterCrash() procedure {
 func rollBackLedger(install section) procedure {
 	crash := func(_ context.Context, s *site) { s.host("node0").crash() }
 	return procedure{name: "roll-back-ledger", isLedger: true, to: lastRelease, setup: []section{install}, task: []section{
+		newSection(upgradePage, inTurn(), adaptSettings),
 		newSection(upgradePage, install.reached, "Upgrade a ledger").beforeCommand("bin/ledger", crash),
 	}}
 }

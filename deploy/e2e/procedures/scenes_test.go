@@ -93,24 +93,24 @@ func (t trial) test(test *testing.T) {
 	})
 }
 
-// unpackScript lays out a release in the folder $1, with the programs in $2 and the example files in $3.
+// unpackScript lays out a release in the folder $1, with the programs in $2 and the repository's tree in $3.
 // The files in bin/ only start the programs, because real copies on all machines would take gigabytes of memory.
 const unpackScript = `mkdir -p "$1"/{bin,programs,deploy}
 	for program in broker storage configsync proxy ledger tandemctl; do
 		cp "$2/$program" "$1/programs"
 		printf '#!/bin/sh\nexec %s "$@"\n' "/root/releases/${1##*/}/programs/$program" >"$1/bin/$program"
 	done
-	cp -r "$3" "$1/deploy"
+	cp -r "$3"/deploy/{config,docs} "$1/deploy"
 	chmod -R 755 "$1"; chmod 755 "$1/.."`
 
 // unpackReleases returns a folder with this release, whose programs are in bin, and with an earlier one, if any.
 func unpackReleases(bin, earlier string) string {
 	return rig.Shared("release "+cmp.Or(earlier, thisRelease), func(ctx context.Context, r *rig.Run) string {
 		dir, tree := filepath.Join(r.Root, "releases"), filepath.Join(r.Root, "tree")
-		unpack := func(release, bin, config string) {
-			must.Get(cluster.Output(ctx, "", "bash", "-ec", unpackScript, "unpack", filepath.Join(dir, release), bin, config))
+		unpack := func(release, bin, tree string) {
+			must.Get(cluster.Output(ctx, "", "bash", "-ec", unpackScript, "unpack", filepath.Join(dir, release), bin, tree))
 		}
-		unpack(thisRelease, bin, "deploy/config")
+		unpack(thisRelease, bin, ".")
 		if earlier == "" {
 			return dir
 		}
@@ -119,7 +119,7 @@ func unpackReleases(bin, earlier string) string {
 			programs = []string{"broker", "storage", "configsync", "proxy", "ledger", "tandemctl"}
 		}
 		built := must.Get(cluster.BuildCommit(ctx, tree, earlier, programs...))
-		unpack(earlier, cmp.Or(*prebuilt, built), filepath.Join(tree, "deploy/config"))
+		unpack(earlier, cmp.Or(*prebuilt, built), tree)
 		return dir
 	})
 }

@@ -19,6 +19,9 @@ import (
 // These words stand in a page's comment for all machines that store messages, or for those with a role.
 const allNodes, allSlaves, theMaster = "nodes", "slaves", "master"
 
+// allServers stands for every machine that runs a unit.
+const allServers = "servers"
+
 // workstation is the machine on which the operator runs tandemctl.
 const workstation = "workstation"
 
@@ -71,6 +74,13 @@ func (s *site) running(units ...string) (names []string) {
 
 func (s *site) nodes() []string { return s.running("tandem", "tandem-storage") }
 
+func (s *site) servers() (names []string) {
+	for _, u := range s.started() {
+		names = append(names, u.host.Name)
+	}
+	return slices.Compact(names)
+}
+
 func withPort(hosts []string, port string) (addresses []string) {
 	for _, name := range hosts {
 		addresses = append(addresses, name+":"+port)
@@ -91,15 +101,24 @@ func withoutStandby(names []string) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return name == standbyHost })
 }
 
-// tandemctl runs a command of the harness itself, apart from all machines, with the addresses of the running nodes.
+// tandemctl runs a command of the harness itself, with the operator's account or cluster key.
 func (s *site) tandemctl(ctx context.Context, line string) (string, error) {
+	credentials := s.login
+	if operator := s.host(workstation); credentials == nil && operator.read(operatorsKeyFile) != "" {
+		credentials = []string{keyFileVariable + "=" + operator.file(operatorsKeyFile)}
+	}
+	return s.tandemctlWith(ctx, credentials, line)
+}
+
+// tandemctlWith runs a command apart from all machines, with the addresses of the running nodes and further variables.
+func (s *site) tandemctlWith(ctx context.Context, variables []string, line string) (string, error) {
 	program := filepath.Join(s.Releases, thisRelease, "programs", "tandemctl")
 	cmd := exec.CommandContext(ctx, program, strings.Fields(line)...)
 	cmd.Env = []string{
 		"HOME=" + s.Dir, "TANDEMCTL_ADDR=" + s.addresses(),
 		"TANDEMCTL_LEDGER_ADDR=" + strings.Join(withPort(s.running(ledgerUnit), "20911"), ","),
 	}
-	cmd.Env = append(cmd.Env, s.login...)
+	cmd.Env = append(cmd.Env, variables...)
 	output, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("tandemctl %s: %w\n%s", line, err, output)
@@ -167,6 +186,8 @@ func (s *site) order(ctx context.Context, in instruction) []string {
 	switch names[0] {
 	case theMaster:
 		return []string{s.master(ctx)}
+	case allServers:
+		return s.servers()
 	case allSlaves:
 		master := s.master(ctx)
 		return slices.DeleteFunc(withoutStandby(s.nodes()), func(name string) bool { return name == master })
@@ -188,7 +209,9 @@ func (s *site) order(ctx context.Context, in instruction) []string {
 func (s *site) do(ctx context.Context, h *host, in instruction, text string) (output string) {
 	switch {
 	case in.edit != "":
-		h.edit(in.edit, text)
+		for _, name := range h.expand(in.edit) {
+			h.edit(name, text)
+		}
 	case in.shows != "":
 		isSame := reflect.DeepEqual(parseYAML(h.read(in.shows)), parseYAML(text))
 		must.Hold(isSame || s.release != thisRelease, "%s differs from the page", in.shows)
@@ -216,14 +239,15 @@ func (s *site) do(ctx context.Context, h *host, in instruction, text string) (ou
 	return output
 }
 
-// withoutSSH turns scp into cp, which reaches the files of other machines through /proc.
+// withoutSSH makes scp a function that calls cp, which reaches the files of other machines through /proc.
 func (s *site) withoutSSH(line string) string {
-	args, isCopy := strings.CutPrefix(line, "scp ")
-	if !isCopy {
+	if !strings.Contains(line, "scp ") {
 		return line
 	}
+	var script strings.Builder
+	script.WriteString(`scp() { set -- "${@#root@}"; `)
 	for _, h := range s.hosts {
-		args = strings.ReplaceAll(args, h.Name+":/", h.Path("/"))
+		fmt.Fprintf(&script, `set -- "${@/#%s:/%s}"; `, h.Name, h.Path("/"))
 	}
-	return "cp " + args
+	return script.String() + `cp "$@"; }` + "\n" + line
 }

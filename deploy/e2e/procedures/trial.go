@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -69,6 +70,9 @@ func (t trial) play(ctx context.Context) (o outcome) {
 		default:
 			o.Figures = s.playUnderClients(ctx, rest, p.sendsMayFail)
 		}
+		if s.target == thisRelease {
+			s.demandClosed(ctx)
+		}
 		s.demandOldMessages(ctx, p)
 		if n := len(s.switchPauses); n > 0 {
 			o.Figures += fmt.Sprintf("; %d switches, at most %.2f s without a writable master",
@@ -128,6 +132,9 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 	s.target = cmp.Or(p.from, thisRelease)
 	// No step of the setup is left out, so a shorter patience would only fail it on a busy machine.
 	s.limit.Patience = patience
+	if p.from != "" {
+		p.setup[0].manual = filepath.Join(s.Releases, p.from, docs)
+	}
 	s.playSections(ctx, p.setup...)
 	s.target, s.limit.Patience = cmp.Or(p.to, thisRelease), s.Patience
 	return p.task

@@ -18,6 +18,23 @@ func upgradeOf(name string, install section, headings ...string) procedure {
 	}
 }
 
+// upgradeOfOpen upgrades a cluster without ACLs, and closes it.
+func upgradeOfOpen(name string, install section, headings ...string) procedure {
+	upgrade := upgradeOf(name, install, headings...)
+	upgrade.task = append(upgrade.task[:1], inTwoRounds(upgrade.task[1])...)
+	last := &upgrade.task[len(upgrade.task)-1]
+	last.reached = inTurn(last.reached, administers("backup closed.tar --force --addr mq-0:8081"))
+	return upgrade
+}
+
+// inTwoRounds follows an upgrade once to give the cluster key to all processes, and again to have them demand it.
+func inTwoRounds(upgrade section) []section {
+	return []section{
+		newSection(upgradePage, inTurn(), "Add the cluster key").after(noteHosts), upgrade,
+		newSection(upgradePage, inTurn(), "Close the cluster"), upgrade,
+	}
+}
+
 // declareStandby is the step that a standby which lists itself needs before the upgrade.
 func declareStandby(healthy func(context.Context, *site)) section {
 	declare := newSection(upgradePage, inTurn(healthy, knowsStandby), "Declare a standby that lists itself")
@@ -25,16 +42,25 @@ func declareStandby(healthy func(context.Context, *site)) section {
 	return declare
 }
 
-// upgradeWithOldSettings upgrades brokers that still have local routes and a standby which they do not list.
-func upgradeWithOldSettings(install section) procedure {
+// upgradeWithOpenStandby upgrades brokers that have no ACLs, and a standby which they do not list.
+func upgradeWithOpenStandby(name string, install section) procedure {
 	all := brokers(mainSite()...)
 	all.standby = standbyHost
-	install.reached = inTurn(install.reached, keepRoutesLocal, addSelfListedStandby)
-	upgrade := upgradeOf("upgrade-old-settings", install, "Upgrade brokers")
-	upgrade.form, upgrade.sendsMayFail = brokerForm, routesAreLocal
-	upgrade.task[1].reached = all.check
-	upgrade.task = slices.Concat([]section{declareStandby(all.check)}, upgrade.task,
-		[]section{newSection(upgradePage, all.check, "Turn on shared routes")})
+	installed := inTurn(install.reached, addSelfListedStandby)
+	install.reached = all.check
+	upgrade := upgradeOfOpen(name, install, "Upgrade brokers")
+	upgrade.form, upgrade.setup[0].reached = brokerForm, installed
+	upgrade.task = slices.Insert(upgrade.task, 0, declareStandby(all.check))
+	return upgrade
+}
+
+// upgradeWithOldSettings is that upgrade for brokers that still have local routes.
+func upgradeWithOldSettings(install section) procedure {
+	install.reached = inTurn(install.reached, keepRoutesLocal)
+	upgrade := upgradeWithOpenStandby("upgrade-old-settings", install)
+	healthy := upgrade.task[len(upgrade.task)-1].reached
+	upgrade.task = append(upgrade.task, newSection(upgradePage, healthy, "Turn on shared routes"))
+	upgrade.sendsMayFail = routesAreLocal
 	return upgrade
 }
 

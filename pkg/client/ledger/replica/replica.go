@@ -42,6 +42,7 @@ type Options struct {
 	// MaxSnapshotSize limits a snapshot, in bytes, including the record of applied commands. 0 stands for 1 GiB.
 	MaxSnapshotSize int64
 	// Purge lets this replica delete the entries that its complete snapshots cover. Without it, the log grows for ever.
+	// The client needs the ledger's cluster key, or an account with Delete. A refused purge is logged as an error.
 	Purge bool
 	// Logger gets the progress of snapshots, and the failures that the replica survives. nil stands for slog.Default().
 	Logger *slog.Logger

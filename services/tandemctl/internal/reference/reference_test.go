@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	broker "github.com/tandemlog/tandem/services/broker/app"
 	configsync "github.com/tandemlog/tandem/services/configsync/app"
@@ -100,9 +101,11 @@ func accepts[C any](spec service.Spec[C], sets ...string) func(file string) erro
 // The archives of make dist have these files. Each one is named after the program that reads it.
 func TestProgramsAcceptTheExamples(t *testing.T) {
 	folder := filepath.Join(testkit.ModuleRoot(t), "deploy", "config")
+	key := "rights.keyFile=" + rightstest.New(t).KeyFile // An installation makes the file that the examples name.
 	programs := map[string]func(string) error{
-		"broker": accepts(broker.Spec(""), "node=mq-1"), "storage": accepts(storage.Spec("")),
-		"configsync": accepts(configsync.Spec("")), "proxy": accepts(proxy.Spec("")), "ledger": accepts(ledger.Spec("")),
+		"broker": accepts(broker.Spec(""), key, "node=mq-1"), "storage": accepts(storage.Spec(""), key),
+		"configsync": accepts(configsync.Spec(""), key), "proxy": accepts(proxy.Spec(""), key),
+		"ledger": accepts(ledger.Spec(""), key),
 	}
 	files, err := filepath.Glob(filepath.Join(folder, "*.yaml"))
 	if err != nil || len(files) < len(programs) {
@@ -122,7 +125,7 @@ func TestProgramsAcceptTheExamples(t *testing.T) {
 	if set == nil {
 		t.Fatalf("the witness's unit sets no key: %v", err)
 	}
-	cfg, _, err := service.Load(broker.Spec(""), vfs.OS(), filepath.Join(folder, "broker-pair.yaml"), string(set[1]))
+	cfg, _, err := service.Load(broker.Spec(""), vfs.OS(), filepath.Join(folder, "broker-pair.yaml"), key, string(set[1]))
 	if err != nil || !cfg.Storage.WitnessOnly() {
 		t.Errorf("the witness's unit with the pair's file starts no witness: %v", err)
 	}
