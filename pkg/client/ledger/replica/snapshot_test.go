@@ -5,10 +5,13 @@ package replica
 import (
 	"bytes"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -150,6 +153,28 @@ func TestAFailedSnapshotPurgesNothingAndFailsNoCommand(t *testing.T) {
 			t.Errorf("%v: the folder has %v, and the log begins at %d", want, marks, bounds(t, client).GetFirstIndex())
 		}
 	}
+}
+
+func TestAPurgeWithoutTheClusterKeyIsReportedAndFailsNoCommand(t *testing.T) {
+	t.Parallel()
+	store, keyFile := "storePath="+t.TempDir(), filepath.Join(t.TempDir(), "cluster.key")
+	testkit.Must(t, os.WriteFile(keyFile, []byte(rights.NewKey()), 0o600))
+	t.Run("bootstrap", func(t *testing.T) { ledgertest.Start(t, store) }) // It would need the key too.
+	client := ledgertest.Start(t, store, "rights.keyFile="+keyFile)
+
+	r := start(t, client, Options{Purge: true, SnapshotAfter: 200})
+	added := int64(0)
+	testkit.Eventually(t, "an error in the log", func() bool {
+		r.add(1)
+		added++
+		return strings.Contains(r.log.String(), "keeps growing")
+	})
+	if log := r.log.String(); !strings.Contains(log, "level=ERROR") || !strings.Contains(log, "cluster key") {
+		t.Errorf("the log does not name the cause:\n%s", log)
+	}
+	testkit.WantError(t, r.Snapshot(t.Context()), rights.ErrNoCredentials)
+	r.add(1)
+	r.state(added + 1)
 }
 
 func TestAReplicaThatCannotRestoreStops(t *testing.T) {
