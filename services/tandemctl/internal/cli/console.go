@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -54,7 +55,7 @@ func (a *app) consoleCommand() *cobra.Command {
 			"  topics    create and change topics\n" +
 			"  groups    create and change consumer groups\n\n" +
 			"Each action asks first. With ACL (rights.mode), each visitor logs in with an account, and acts with the\n" +
-			"rights of that account. The credentials of this command are not used for visitors.\n\n" +
+			"rights of that account. Without ACL, the actions use the cluster key of this command.\n\n" +
 			"With --otlp-listen it also receives OpenTelemetry traces, keeps the latest ones in memory, and draws them.\n" +
 			"With ACL, only administrators see them.",
 		Example: "  tandemctl console --addr 10.0.0.1:8081\n" +
@@ -100,7 +101,12 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 		return usagef("--open-to: %s", errdefs.As(err).Msg)
 	}
 	o := a.clusterOptions()
-	o.Ledger, o.OnRetry, o.Credentials = trimmed(f.ledger), nil, nil
+	o.Ledger, o.OnRetry = trimmed(f.ledger), nil
+	if o.Credentials != nil {
+		operator := &lazyCluster{addresses: addresses, options: o}
+		defer operator.close()
+		f.Operator, o.Credentials = operator.get, nil
+	}
 	f.Open, f.CheckAdmin = consoleOpener(addresses, o), adminCheck(o)
 	if err := a.checkConsoleAddresses(ctx, addresses, f.Open); err != nil {
 		return err
@@ -174,6 +180,32 @@ func consoleOpener(addresses []string, o admin.Options) console.Opener {
 			o.Credentials = authz.Account(login.Account, login.Secret)
 		}
 		return admin.Open(ctx, addresses, o)
+	}
+}
+
+// lazyCluster connects to a cluster when it is first needed, and again after a failure.
+type lazyCluster struct {
+	addresses []string
+	options   admin.Options
+
+	mu      sync.Mutex
+	cluster *admin.Cluster
+}
+
+func (l *lazyCluster) get(ctx context.Context) (_ *admin.Cluster, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cluster == nil {
+		l.cluster, err = admin.Open(ctx, l.addresses, l.options)
+	}
+	return l.cluster, err
+}
+
+func (l *lazyCluster) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cluster != nil {
+		_ = l.cluster.Close() // nothing is lost by a failed goodbye
 	}
 }
 

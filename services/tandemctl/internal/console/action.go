@@ -89,7 +89,7 @@ func (s *server) act(a *action) maker {
 		body := &actionBody{action: a, Form: newForm(a.fields), Cancel: a.tab}
 		p := page{Template: "form", Title: a.Title, Body: body}
 		inputErr := body.Form.take(r.Form)
-		c, err := v.changeable()
+		c, err := s.changeable(r.Context(), v)
 		switch err = cmp.Or(inputErr, err); {
 		case err != nil:
 		case r.Method != http.MethodPost && a.begin != nil:
@@ -148,11 +148,18 @@ func (s *server) record(r *http.Request, v *view, question string, err error) {
 		v.login.Account, r.RemoteAddr, question, outcome)
 }
 
-// changeable returns the cluster, unless a change could go to another one.
-func (v *view) changeable() (*admin.Cluster, error) {
+// changeable returns the cluster as a view's actions call it, unless a change could go to another one.
+func (s *server) changeable(ctx context.Context, v *view) (*admin.Cluster, error) {
 	c, err := v.reached()
 	if err != nil {
 		return nil, err
+	}
+	if s.Operator != nil && v.login.Account == "" {
+		if hasNoAccounts, _ := v.identify(ctx, c); hasNoAccounts { // Otherwise the nodes judge the visitor.
+			if c, err = s.Operator(ctx); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if _, err := c.Broker(""); errors.Is(err, admin.ErrMixedClusters) {
 		return nil, err

@@ -39,6 +39,9 @@ type Opener func(context.Context, Login) (*admin.Cluster, error)
 // Options say what the console shows, and to whom.
 type Options struct {
 	Open Opener
+	// Operator is the cluster with the credentials of the user who has started the console, or nil if there are none.
+	// A cluster without accounts has no login, so the actions of its visitors use it.
+	Operator func(context.Context) (*admin.Cluster, error)
 	// Hosts are the names under which the console may be called, besides loopback and the address that it listens on.
 	Hosts []string
 	// Neighbours may visit the console; nil: everyone may.
