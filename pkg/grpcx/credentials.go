@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/reflection"
@@ -31,9 +32,9 @@ type Guard interface {
 
 // Ender is a server's stream that another goroutine can end.
 type Ender interface {
-	// End cancels the stream's context with this cause. If the handler has not returned half a second later, the
-	// caller gets the cause, and the handler's Recv and Send fail.
-	End(cause error)
+	// End cancels the stream's context with this cause. If the handler has not returned after the grace, the caller
+	// gets the cause, and the handler's Recv and Send fail.
+	End(cause error, grace time.Duration)
 }
 
 // bearer sends a token as per-RPC credentials. Metadata in the caller's context would end the sharing of streams.

@@ -17,6 +17,9 @@ var (
 	// ErrWrongKey: a node or root has a cluster key that this process does not list.
 	ErrWrongKey = errdefs.New(errdefs.Unauthenticated, "WRONG_CLUSTER_KEY", "the caller has another cluster key").
 			WithRemedy("give every process the same rights.keyFile")
+	// ErrKeyRemoved ends a node's stream that was opened with a cluster key which this process no longer lists.
+	ErrKeyRemoved = errdefs.New(errdefs.Unavailable, "KEY_REMOVED",
+		"the stream was opened with a cluster key that has been removed").WithRemedy("try again")
 	// ErrNotLoaded: the process has no document yet, and serves only nodes and root.
 	ErrNotLoaded = errdefs.New(errdefs.Unavailable, "RIGHTS_NOT_LOADED", "this process has not loaded the accounts yet").
 			WithRemedy("try again; if it lasts, see tandemctl rights status").WithRetry(200 * time.Millisecond)

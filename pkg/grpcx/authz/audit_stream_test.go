@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -22,7 +23,7 @@ type readyStream struct {
 
 func (readyStream) RecvMsg(any) error { return nil }
 
-func (readyStream) End(error) {}
+func (readyStream) End(error, time.Duration) {}
 
 func (s readyStream) Context() context.Context {
 	return metadata.NewIncomingContext(context.Background(),

@@ -119,17 +119,11 @@ func (c *Caller) lookUp(s *state) found {
 	return f
 }
 
-// carriesReads reports whether a stream of a node ends with its key. That fails nothing, as its reads are repeated.
-func carriesReads(method string) bool {
-	return method == "/tandem.storage.v1.LaneService/OpenReadLane" ||
-		method == "/tandem.storage.v1.MessageService/FollowQueues"
-}
-
-// find returns the caller in the present state. A node stays one while its call lasts, even if its key is removed: the
-// streams between nodes outlive a rotation, and ending a slave's would fail puts.
+// find returns the caller in the present state. A node whose key is removed loses its streams (see review), but no
+// right while they end, so that it gets no filtered list and no refusal of what is under way.
 func (c *Caller) find() *found {
 	f, s := c.found.Load(), c.g.state.Load()
-	if f.state != s && (f.id != rights.Node || carriesReads(c.method)) {
+	if f.state != s && f.id != rights.Node {
 		f = new(c.lookUp(s))
 		c.found.Store(f)
 	}
@@ -326,8 +320,9 @@ type watch struct {
 func (c *Caller) watch(end func(error)) *watch {
 	w := &watch{c, end}
 	c.g.mu.Lock()
-	defer c.g.mu.Unlock()
 	c.g.watches[w] = struct{}{}
+	c.g.mu.Unlock()
+	w.reviewKey() // It may have been removed since the caller was found.
 	return w
 }
 
@@ -337,8 +332,18 @@ func (w *watch) stop() {
 	delete(w.c.g.watches, w)
 }
 
+// reviewKey ends the call of a node whose cluster key is no longer listed.
+func (w *watch) reviewKey() {
+	f, s := w.c.found.Load(), w.c.g.state.Load()
+	if f.id == rights.Node && f.state != s && w.c.lookUp(s).id != rights.Node {
+		w.stop()
+		w.end(rights.ErrKeyRemoved)
+	}
+}
+
 // review ends the call if it would be denied now.
 func (w *watch) review() {
+	w.reviewKey()
 	w.c.mu.Lock()
 	held := w.c.held
 	w.c.mu.Unlock()

@@ -286,10 +286,6 @@ func TestKeysFollowTheirFile(t *testing.T) {
 		oldNode := p.NewCaller("/m", authz.Origin{}, "", authz.ByToken(sends.Token()))
 		ofNode, stop := oldNode.Watch(t.Context())
 		defer stop()
-		ofLane, stop := oldNode.For(storagev1.LaneService_OpenReadLane_FullMethodName).Watch(t.Context())
-		defer stop()
-		ofPushes, stop := oldNode.For(storagev1.MessageService_FollowQueues_FullMethodName).Watch(t.Context())
-		defer stop()
 		ctx, stop := p.NewCaller("/m", authz.Origin{}, "", authz.ByToken(p.Cluster.Keys.RootToken())).Watch(t.Context())
 		defer stop()
 		write := func(text string) {
@@ -297,7 +293,7 @@ func TestKeysFollowTheirFile(t *testing.T) {
 			synctest.Sleep(1500 * time.Millisecond)
 		}
 		write(next.Key + "\r\n" + p.Key)
-		if sends.Token() != next.Keys.NodeToken() || ctx.Err() != nil {
+		if sends.Token() != next.Keys.NodeToken() || ctx.Err() != nil || ofNode.Err() != nil {
 			t.Errorf("with both keys: %v, %v", p.Status(), ctx.Err())
 		}
 		write("half a k")
@@ -306,9 +302,10 @@ func TestKeysFollowTheirFile(t *testing.T) {
 		}
 		write(next.Key)
 		is(t, "root's stream with the removed key", context.Cause(ctx), rights.ErrWrongKey)
-		is(t, "a node's stream", context.Cause(ofNode), nil)
-		is(t, "a node's read lane", context.Cause(ofLane), rights.ErrWrongKey)
-		is(t, "a node's stream of pushed records", context.Cause(ofPushes), rights.ErrWrongKey)
+		is(t, "a node's stream", context.Cause(ofNode), rights.ErrKeyRemoved)
+		late, stop := oldNode.Watch(t.Context())
+		defer stop()
+		is(t, "a node's stream that began during the change", context.Cause(late), rights.ErrKeyRemoved)
 		is(t, "a node's new call", p.NewCaller("/m", authz.Origin{}, "", authz.ByToken(p.Cluster.Keys.NodeToken())).Authenticate(), rights.ErrWrongKey)
 		if s := p.Status(); s.GetUnreadableAccounts() != 2 || s.GetProblem() != "" {
 			t.Errorf("without the key of the secrets: %v", s)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -234,6 +235,12 @@ func (m *method) resources(req any) string {
 	return strings.Join(all, " ")
 }
 
+// isByNode reports whether a call shows the key of a node. Its stream ends with that key, even if the method is open to
+// all, because the request may have asked for more: see Guard.CheckNode.
+func (m *method) isByNode(ctx context.Context) bool {
+	return m.g.Mode() != Off && m.g.Keys() != nil && m.caller(ctx).Identity() == rights.Node
+}
+
 func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 	if !m.g.On() && m.Strict {
 		return func(any, grpc.ServerStream) error { return ErrOff }
@@ -243,12 +250,12 @@ func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 		unchecked = m.onlyAuditStream(desc.Handler)
 	}
 	return func(srv any, ss grpc.ServerStream) error {
-		if !m.needsCaller(ss.Context()) {
+		if !m.needsCaller(ss.Context()) && !m.isByNode(ss.Context()) {
 			return unchecked(srv, ss)
 		}
 		c := m.caller(ss.Context())
 		s := &stream{ServerStream: ss, m: m, c: c, ctx: NewContext(ss.Context(), c), oneRequest: !desc.ClientStreams}
-		if c.enforced() {
+		if c.enforced() || c.far || c.Identity() == rights.Node {
 			if _, ok := ss.(grpcx.Ender); !ok {
 				return ErrUnchecked
 			}
@@ -286,17 +293,37 @@ type stream struct {
 
 func (s *stream) Context() context.Context { return s.ctx }
 
+// How long the handler of a stream has to end it by itself.
+const (
+	deniedGrace = 500 * time.Millisecond
+	// rotationGrace covers the sends that are under way on a proxy's stream.
+	rotationGrace = 3 * time.Second
+)
+
 func (s *stream) end(cause error) {
 	s.lost.Store(&cause)
-	if e, ok := s.ServerStream.(grpcx.Ender); ok {
-		e.End(cause)
+	grace := deniedGrace
+	if s.denial() == nil {
+		grace = rotationGrace
 	}
+	if e, ok := s.ServerStream.(grpcx.Ender); ok {
+		e.End(cause, grace)
+	}
+}
+
+// denial returns why the stream may not go on. The removal of a node's key is a planned step, so its stream finishes
+// what is under way, as when the server stops.
+func (s *stream) denial() error {
+	if lost := s.lost.Load(); lost != nil && !errors.Is(*lost, rights.ErrKeyRemoved) {
+		return *lost
+	}
+	return nil
 }
 
 func (s *stream) RecvMsg(req any) error {
 	err := s.ServerStream.RecvMsg(req)
-	if lost := s.lost.Load(); lost != nil && err == nil {
-		return *lost
+	if denial := s.denial(); denial != nil && err == nil {
+		return denial
 	}
 	if err == nil && s.m.audited {
 		s.request.keep(req)
@@ -314,8 +341,8 @@ func (s *stream) SendMsg(reply any) error {
 		return ErrUnchecked
 	}
 	// A stream of requests may still confirm what it took before the change.
-	if lost := s.lost.Load(); lost != nil && s.oneRequest {
-		return *lost
+	if denial := s.denial(); denial != nil && s.oneRequest {
+		return denial
 	}
 	return s.ServerStream.SendMsg(reply)
 }

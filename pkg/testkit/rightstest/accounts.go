@@ -1,6 +1,7 @@
 package rightstest
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,6 +36,17 @@ func New(t testing.TB) *Cluster {
 		t.Fatal(err)
 	}
 	return c
+}
+
+// List replaces the key file by one with these keys, and returns their ids. Key and Keys stay as they are.
+func (c *Cluster) List(keys ...string) []string {
+	c.t.Helper()
+	file, next := []byte(strings.Join(keys, "\n")+"\n"), c.KeyFile+".new"
+	parsed, err := rights.ParseKeys(file)
+	if err = errors.Join(err, os.WriteFile(next, file, 0o600), os.Rename(next, c.KeyFile)); err != nil {
+		c.t.Fatal(err)
+	}
+	return parsed.IDs()
 }
 
 // Section is the configuration of a process of the cluster.

@@ -86,6 +86,41 @@ func TestRightsMemberWithAnotherKey(t *testing.T) {
 	}
 }
 
+func TestRightsRotationOfTheKey(t *testing.T) {
+	t.Parallel()
+	keys, next := rightstest.New(t), rightstest.New(t)
+	group := guardedLeader(t, 3, keys, keys)
+	first, appender := leader(t, group), newClient(t)
+	term := first.status().GetTerm()
+	conn, err := grpcx.Dial(group[0].cfg.Listen, grpcx.ClientOptions{Credentials: authz.Node(keys.Keys)})
+	testkit.Must(t, err)
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	pushes, err := ledgerv1.NewPushServiceClient(conn).Push(ctx)
+	testkit.Must(t, err)
+
+	for i, listed := range [][]string{{keys.Key, next.Key}, {next.Key, keys.Key}, {next.Key}} {
+		ids := keys.List(listed...)
+		for _, s := range group {
+			if i == 1 {
+				s.as(authz.Node(next.Keys))
+			}
+			s.await("the keys", func(s *ledgerv1.StatusResponse) bool { return slices.Equal(s.GetRights().GetKeyIds(), ids) })
+		}
+		index := appender.put(group, "entry").GetIndex()
+		for _, s := range group {
+			s.await("the entry", func(s *ledgerv1.StatusResponse) bool { return s.GetLastIndex() >= index })
+		}
+	}
+	if _, err := pushes.Recv(); !errors.Is(err, rights.ErrKeyRemoved) {
+		t.Errorf("a stream of pushes with the removed key: %v", err)
+	}
+	if now := first.status(); now.GetTerm() != term {
+		t.Errorf("the term was %d: %v", term, now)
+	}
+}
+
 func TestRightsQuotasAndRevocation(t *testing.T) {
 	t.Parallel()
 	keys := rightstest.New(t)

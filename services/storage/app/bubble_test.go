@@ -334,6 +334,8 @@ func (p *process) Shut(reason error) {
 	}
 }
 
+func (*process) Expect(int64) {}
+
 func (p *process) Revoke(id int64, reason error) {
 	p.mu.Lock()
 	k := p.live[id]

@@ -2,7 +2,7 @@
 // HTTP/2 would put four goroutines and three copies on the way of each message. FORMAT.md describes the bytes.
 //
 // gRPC stays in control. Each lane belongs to one gRPC stream, which has passed the check of rights and has returned a
-// ticket. The lane goes to the same port, with the same TLS, and ends when that stream ends. While a storage stops,
+// ticket. The lane goes to the same port, with the same TLS, and ends when that stream ends. If the storage ends it,
 // a lane of sends lasts as long as its handler, which still answers the sends under way.
 //
 // Nothing waits for a lane. A stream of sends begins on gRPC, and moves when its lane is open. A read takes a lane

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // Sends is a call of SendGroups at the storage, whose messages move to a lane if the proxy opens one.
@@ -22,9 +22,9 @@ type Sends struct {
 	out *conn      // It is nil while the responses go by gRPC.
 }
 
-// OfferSends sends the first response of a call of SendGroups, with a ticket. The lane ends with the stream. While the
-// server stops, it lasts until life ends, so that the sends under way are answered. Life must end when the handler
-// returns. maxGroup is in bytes.
+// OfferSends sends the first response of a call of SendGroups, with a ticket. The lane ends with the stream. If the
+// server ends that, because it stops or the proxy's cluster key is removed, the lane lasts until life ends, so that the
+// sends under way are answered. Life must end when the handler returns. maxGroup is in bytes.
 func (s *Server) OfferSends(
 	life context.Context, stream storagev1.SendService_SendGroupsServer, maxGroup int,
 ) (*Sends, error) {
@@ -32,7 +32,7 @@ func (s *Server) OfferSends(
 	g := s.grant(call)
 	context.AfterFunc(life, func() { s.revoke(g) })
 	context.AfterFunc(call, func() {
-		if !errors.Is(context.Cause(call), grpcx.ErrDraining) {
+		if errdefs.ClassOf(context.Cause(call)) != errdefs.Unavailable {
 			s.revoke(g)
 		}
 	})

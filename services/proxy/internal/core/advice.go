@@ -26,6 +26,7 @@ var advice = map[string]string{
 	coordinator.ErrOtherLog.Reason:  adviceInOutage,
 	"COORDINATOR_CHANGED":           adviceInOutage,
 	"IN_SYNC_REPLICAS_NOT_ENOUGH":   adviceInOutage,
+	"KEY_REMOVED":                   adviceInOutage,
 	"REPEAT_LITE_TOPICS":            adviceInOutage,
 	"REPLAY_REPORTS":                adviceInOutage,
 	"STOPPING":                      adviceInOutage,

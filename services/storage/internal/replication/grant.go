@@ -213,6 +213,7 @@ func (m *Master) admit(conn net.Conn, f firstBytes) (*session, badReason) {
 	s.attach(m, conn)
 	m.sessions[s] = struct{}{}
 	m.acks.Join(&s.Member, f.report, s.connectedAt, m.offline[s.Key].CaughtUpAt)
+	m.stopExpecting(s.Key)
 	maps.DeleteFunc(m.offline, func(key acks.Key, gone SlaveStatus) bool {
 		return key == s.Key || s.addr != "" && gone.Address == s.addr // A slave may return under another id.
 	})

@@ -116,6 +116,8 @@ type Master struct {
 	grants map[wire.Token]*grant
 	// offline holds the last status of the slaves that have disconnected, for at most maxOffline slaves.
 	offline map[acks.Key]SlaveStatus
+	// expected holds the last reports of the slaves that are about to connect again; see Expect.
+	expected map[acks.Key]*acks.Member
 }
 
 // NewMaster creates a Master. The reports of its slaves confirm no put until Open is called. The Master uses src only
@@ -129,6 +131,7 @@ func NewMaster(o MasterOptions, src Source) *Master {
 		sessions: make(map[*session]struct{}),
 		grants:   make(map[wire.Token]*grant),
 		offline:  make(map[acks.Key]SlaveStatus),
+		expected: make(map[acks.Key]*acks.Member),
 	}
 	m.acks = acks.New(o.MaxSlaves, o.FallBehindMax, func() int64 { return src.Written().Load() })
 	m.registerMetrics(o.Meter)
@@ -227,6 +230,9 @@ func (m *Master) Shut(reason error) {
 	m.acks.Shut(reason)
 	m.mu.Lock()
 	m.open = false
+	for key := range m.expected {
+		m.stopExpecting(key)
+	}
 	ended := m.drop(func(*session) bool { return true }, func(*grant) bool { return true })
 	m.mu.Unlock()
 	finish(ended, reason)

@@ -288,6 +288,29 @@ func TestShutAndRevoke(t *testing.T) {
 	})
 }
 
+func TestAnExpectedSlaveCountsForAMoment(t *testing.T) {
+	for name, end := range map[string]func(*bubble){
+		"it stays away":  func(*bubble) { synctest.Sleep(4 * time.Second) },
+		"the epoch ends": func(b *bubble) { b.m.Shut(nil) },
+		"it has returned": func(b *bubble) {
+			b.join(1, 100)
+			b.m.Revoke(1, nil)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBubble(t, filled(100, 200, 1000), replication.MasterOptions{})
+			b.join(1, 100)
+			b.m.Expect(1)
+			b.m.Revoke(1, nil)
+			synctest.Sleep(time.Second)
+			expected := b.m.InSync()
+			if end(b); expected != 1 || b.m.InSync() != 0 {
+				t.Errorf("%s: %d in sync before, and %d after", name, expected, b.m.InSync())
+			}
+		})
+	}
+}
+
 func TestTooManySlaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBubble(t, filled(100, 200, 1000), replication.MasterOptions{MaxSlaves: 2, LegacySlaves: true})

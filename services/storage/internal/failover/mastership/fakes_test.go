@@ -311,6 +311,8 @@ func (s *memLinks) Shut(reason error) {
 	s.changes.Advance(s.changes.Load() + 1)
 }
 
+func (*memLinks) Expect(int64) {}
+
 func (s *memLinks) Revoke(id int64, reason error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
@@ -104,10 +105,29 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		}
 	})
 	wg.Go(func() { m.watchFollowerIdentity(ctx, f) })
-	err = sendProgressToSlave(ctx, m.log, m.groupAcks, a, send)
+	err = sendProgressToSlave(ctx, m.log, m.groupAcks, a, func(next epoch.FollowAnswer) error {
+		if next.Reason == reasonKeyRemoved {
+			return m.askToReconnect(f, next, send)
+		}
+		return send(next)
+	})
 	cancel(nil)
 	wg.Wait()
 	return err
+}
+
+// askToReconnect revokes a link, and has puts wait for the slave's next one. It lets the slave close the raw connection
+// first, because a slave that sees it break pauses before it connects again.
+func (m *Manager) askToReconnect(f *follower, revoke epoch.FollowAnswer, send func(epoch.FollowAnswer) error) error {
+	m.slaveLinks.Expect(f.id)
+	if err := send(revoke); err != nil {
+		return err
+	}
+	select {
+	case <-f.disconnected:
+	case <-time.After(slaveConnectTime):
+	}
+	return nil
 }
 
 // groupAcks is what this node knows of the values of ha.required that the group uses.

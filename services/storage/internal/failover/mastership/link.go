@@ -37,6 +37,10 @@ type MissedLogRange struct {
 const remedyNoHistory = "no node that responded has any history: start the one whose config makes it master (brokerRole SYNC_MASTER or ASYNC_MASTER); " +
 	"where no config does, `tandemctl promote NODE` makes a node the first master"
 
+// reasonKeyRemoved revokes a link that was opened with a cluster key which the upstream no longer lists. That is a
+// planned step of a rotation, after which the slave has another key.
+const reasonKeyRemoved = "KEY_REMOVED"
+
 // These errors end or prevent a slave's link to its upstream.
 var (
 	// ErrHistoryChanged ends the links below a slave whose own history changes.

@@ -51,6 +51,8 @@ type SlaveLinks interface {
 	Shut(reason error)
 	Grant(g replication.Grant) (token LinkToken, gone <-chan struct{}, err error)
 	Revoke(nodeID int64, reason error)
+	// Expect has puts wait a moment for a slave that is about to replace its link.
+	Expect(nodeID int64)
 	// Acked returns the watermark of what k slaves have confirmed in this epoch.
 	Acked(k int) *watermark.Mark
 	InSync() int

@@ -34,6 +34,9 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 		if m.callActor(ctx, linkEnded{}) != nil {
 			return
 		}
+		if errdefs.ReasonOf(err) == reasonKeyRemoved { // Puts wait for this node meanwhile.
+			continue
+		}
 		// A link that comes up and ends for the same reason again and again has not worked.
 		reason := cmp.Or(errdefs.ReasonOf(err), err.Error())
 		if m.State().Upstream.ConnectCount > connects && (reason != last || time.Since(begun) > stableLinkTime) {
