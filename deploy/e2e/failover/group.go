@@ -71,7 +71,7 @@ func newGroup(ctx context.Context, l *cluster.Launcher, s settings) *group {
 	if s.smallDisk {
 		c.disk = must.Get(l.Mount(c.Nodes[0].Dir, faults.SmallDisk))
 	}
-	if l.Keys() != nil {
+	if s.secure {
 		c.useAccount()
 	}
 	must.Do(c.Connect(ctx, 0))

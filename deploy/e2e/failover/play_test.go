@@ -77,13 +77,13 @@ func stage(ctx context.Context, r *rig.Run, s scene, o *outcome) {
 	s.copies, s.flush = s.layout.nodes(), cmp.Or(s.flush, "SYNC_FLUSH")
 	s.required = s.copies / 2
 	s.syncTimeout = pick(syncTimeout, shortSyncTimeout)
-	c := newGroup(ctx, r.Launcher(), s.settings)
+	c := newGroup(ctx, r.KeyedLauncher(), s.settings)
 	file := must.Get(os.Create(filepath.Join(r.Root, "faults.log")))
 	t := newTrial(c, o, log.New(io.MultiWriter(file, os.Stdout), r.Name+": ", log.Lmicroseconds|log.Lmsgprefix))
 	t.ctx, t.abort = context.WithCancelCause(ctx)
 	defer t.abort(nil)
 	if s.layout == mutual {
-		t.addNeighbour(r.Launcher("neighbour"))
+		t.addNeighbour(r.KeyedLauncher("neighbour"))
 	} else if s.layout == witnessed && !s.plain {
 		t.startWitness("witness")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 const copies = 3
@@ -48,6 +49,7 @@ type group struct {
 // tortured there was an earlier group, and n0 has a disk of its own that can be filled, if one may be mounted. The
 // group ends with its launcher.
 func newGroup(ctx context.Context, l *cluster.Launcher, t timing, tortured bool) *group {
+	must.Do(l.SetKeys(rights.NewKey()))
 	c := &group{Launcher: l, timing: t, nodes: l.Ledger(l.Dir, "group=torture",
 		"mappedFileSizeForEntryData=256KiB", "mappedFileSizeForEntryIndex=32KiB", fmt.Sprint("minElectionTimeout=", t.least),
 		fmt.Sprint("maxElectionTimeout=", t.most), fmt.Sprint("heartBeatTimeInterval=", t.heartbeat))}

@@ -31,7 +31,9 @@ func (t *torture) beginReplacing(ctx context.Context, id int) {
 func (r *replacement) finish(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	admin, err := ledger.Dial(ledger.Options{Addresses: r.c.nodes.Addrs(), TryTimeout: time.Second})
+	admin, err := ledger.Dial(ledger.Options{
+		Addresses: r.c.nodes.Addrs(), TryTimeout: time.Second, Credentials: r.c.ClientOptions().Credentials,
+	})
 	if err != nil {
 		return err
 	}

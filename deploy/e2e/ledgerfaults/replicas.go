@@ -77,6 +77,7 @@ func (s *storeScene) start(ctx context.Context) {
 			r.links, members = append(r.links, link), append(members, link.Addr())
 		}
 		r.Process = s.apps.Process("kvserver", name, "listen="+addr, "dir="+r.dir, "ledger="+strings.Join(members, ","))
+		r.Settings = append(r.Settings, s.group.KeySettings()...)
 		s.replicas, s.load.addrs = append(s.replicas, r), append(s.load.addrs, addr)
 	}
 	must.Do(s.apps.Heal())

@@ -52,7 +52,7 @@ func TestPurge(t *testing.T) {
 // playTask plays one of an operator's tasks.
 func playTask(t *testing.T, task func(context.Context, *scene)) {
 	rig.Play(t, func(ctx context.Context, r *rig.Run) {
-		s := &scene{Launcher: r.Launcher(), Report: &r.Report}
+		s := &scene{Launcher: r.KeyedLauncher(), Report: &r.Report}
 		task(ctx, s)
 		_ = s.client.Close() // nothing is under way
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 const (
@@ -100,11 +101,13 @@ func (s *stage) startServers(ctx context.Context) {
 		return
 	}
 	files, balancerEnv := s.files()
+	must.Do(os.WriteFile(s.keyFile(), []byte(rights.NewKey()+"\n"), 0o600))
+	key := fmt.Sprintf("rights: {keyFile: %q}\n", s.keyFile())
 	for id, role := range roles {
 		n := s.newNode(fmt.Sprint("mq-", id))
 		fill := strings.NewReplacer("ID", fmt.Sprint(id), "ROLE", role, "DATA", filepath.Join(n.dir, "data"))
 		for _, f := range files {
-			n.configure(f[0]+".yaml", fill.Replace(f[1]), filepath.Join(s.Bin, f[0]), "-config")
+			n.configure(f[0]+".yaml", key+fill.Replace(f[1]), filepath.Join(s.Bin, f[0]), "-config")
 		}
 		n.start(ctx)
 		s.nodes = append(s.nodes, n)
@@ -124,6 +127,9 @@ func (s *stage) startServers(ctx context.Context) {
 	}
 }
 
+// keyFile is the file of the cluster key, which all machines share.
+func (s *stage) keyFile() string { return filepath.Join(s.Dir, "cluster.key") }
+
 // roles has the first role of each node.
 var roles = []string{"SYNC_MASTER", "SLAVE", "SLAVE"}
 
@@ -132,6 +138,7 @@ func (s *stage) control(ctx context.Context, line string) string {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	words := []string{filepath.Join(s.Bin, "tandemctl"), "--addr", "mq-0:8081,mq-1:8081,mq-2:8081"}
+	words = append(words, "--key-file", s.keyFile())
 	output, err := cluster.Output(ctx, s.Dir, append(words, strings.Fields(line)...)...)
 	must.Dof(err, "%s", output)
 	return output

@@ -40,7 +40,7 @@ func (r *run) startPairs(ctx context.Context, _ *cluster.Launcher) {
 	var storages, syncs, proxies []string
 	for _, role := range []string{"SYNC_MASTER", "ASYNC_MASTER"} {
 		name := strings.ToLower(strings.TrimSuffix(role, "_MASTER"))
-		l := r.Run.Launcher(name)
+		l := r.KeyedLauncher(name)
 		l.Broker = name
 		b := &broker{Cluster: l.Group(2, append([]string{"ha.masterRole=" + role}, fileSettings...)...), name: name}
 		b.Nodes[0].Set(cluster.Storage, "brokerRole="+role)

@@ -270,7 +270,7 @@ func (p *pairs) resetAll(ctx context.Context, back time.Duration) {
 
 // ctl runs tandemctl.
 func (p *pairs) ctl(ctx context.Context, words ...string) error {
-	out, err := cluster.Output(ctx, "", append([]string{filepath.Join(p.Bin, "tandemctl")}, words...)...)
+	out, err := cluster.Output(ctx, "", p.Tandemctl(p.Bin, words...)...)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
 	}

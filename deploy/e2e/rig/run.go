@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 // notInFolderNames matches what a scratch folder does not take from the name of its test.
@@ -31,6 +32,7 @@ type Run struct {
 	Form      cluster.Form
 	Began     time.Time
 
+	key        string // of KeyedLauncher
 	cleanupsMu sync.Mutex
 	cleanups   []func()
 }
@@ -59,7 +61,7 @@ func (r *Run) Main(play func(context.Context)) {
 }
 
 func (r *Run) begin() {
-	r.Began = time.Now()
+	r.Began, r.key = time.Now(), rights.NewKey()
 	r.Root = must.Get(os.MkdirTemp("", "tandem-"+notInFolderNames.ReplaceAllString(r.Name, "-")+"-"))
 }
 
@@ -87,6 +89,13 @@ func (r *Run) Launcher(folder ...string) *cluster.Launcher {
 	l := cluster.NewLauncher(r.Bin, filepath.Join(r.Root, filepath.Join(folder...)))
 	l.Form = r.Form
 	r.Cleanup(func() { must.Do(l.Close()) })
+	return l
+}
+
+// KeyedLauncher is Launcher for nodes with a cluster key, as a cluster on several machines has. The run has one key.
+func (r *Run) KeyedLauncher(folder ...string) *cluster.Launcher {
+	l := r.Launcher(folder...)
+	must.Do(l.SetKeys(r.key))
 	return l
 }
 

@@ -36,12 +36,9 @@ func stemOf(c *clients.Client, layout string) string {
 	return strings.TrimSuffix(c.Resource(layout, ""), "-")
 }
 
-// secure has a broker group enforce rights. The first is the home of the accounts, and gives the others its key.
+// secure has a broker group enforce rights. The first is the home of the accounts.
 func (s *site) secure(l *cluster.Launcher) {
 	if len(s.groups) > 0 {
-		key := must.Get(os.ReadFile(s.groups[0].KeyFile()))
-		must.Do(os.MkdirAll(l.Dir, 0o755))
-		must.Do(l.SetKeys(string(key)))
 		l.Common = append(l.Common, "rights.home="+strings.Join(s.groups[0].SyncAddrs, ","))
 	}
 	must.Do(l.Secure(cluster.Security{Rights: authz.Enforce}))

@@ -69,7 +69,7 @@ func (s *site) start(ctx context.Context, layout string, r *rig.Run) {
 	names, nodes, firstProxy, proxies := s.shape(layout)
 	var storages, syncs []string
 	for _, name := range names {
-		l := r.Launcher(name)
+		l := r.KeyedLauncher(name)
 		if s.rights {
 			s.secure(l)
 		}

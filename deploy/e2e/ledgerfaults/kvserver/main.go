@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/examples/kv"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/client/ledger/replica"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
 // snapshotAfter is so small that snapshots and purges happen during all faults.
@@ -36,9 +37,14 @@ func main() {
 }
 
 func run(settings map[string]string) error {
+	keys, err := authz.ReadKeys(settings["rights.keyFile"]) // Without ACLs, a purge needs the cluster key.
+	if err != nil {
+		return err
+	}
 	// With addresses that it has learned, the replica would read past the links that the scene cuts.
 	c, err := ledger.Dial(ledger.Options{
 		Addresses: strings.Split(settings["ledger"], ","), FixedAddresses: true, TryTimeout: time.Second,
+		Credentials: authz.Root(keys),
 	})
 	if err != nil {
 		return err

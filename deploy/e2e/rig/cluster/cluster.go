@@ -23,7 +23,7 @@ type Cluster struct {
 	Addrs, SyncAddrs []string
 	Client           *client.Client // from Connect on
 	Config           *config.Client
-	Account          grpcx.Credentials // of Client; nil: root, where rights are on
+	Account          grpcx.Credentials // of Client; nil: root, where there is a cluster key
 }
 
 // Group returns so many nodes whose storages know each other and have these settings. Node 0 is the master, a

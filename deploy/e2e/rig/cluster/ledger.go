@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
@@ -24,7 +25,7 @@ func (l *Launcher) Ledger(dir string, settings ...string) (g Ledger) {
 	for _, id := range []string{"n0", "n1", "n2"} {
 		m := &Member{Dir: filepath.Join(dir, "dledger-"+id), Addr: l.Addr()}
 		own := []string{"selfId=" + id, "storePath=" + m.Dir, "listen=" + m.Addr}
-		m.Process = l.Process("ledger", id, append(own, settings...)...)
+		m.Process = l.Process("ledger", id, slices.Concat(own, l.KeySettings(), settings)...)
 		g = append(g, m)
 	}
 	g.Route(nil)

@@ -20,10 +20,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 )
 
-// Security is how the nodes of a launcher are protected. The zero value sets no key, and so suits older releases.
+// Security is how the nodes of a launcher are protected. The zero value is the default of their release.
 type Security struct {
 	Rights string // rights.mode
 	TLS    string // tls.mode. The raw link follows it, and a proxy's own port also takes plain text.
@@ -38,7 +39,7 @@ func (r *root) Token() string { return r.keys.Load().RootToken() }
 // for the clients that are made from now on.
 func (l *Launcher) Secure(s Security) error {
 	err := os.MkdirAll(l.Dir, 0o755)
-	if err == nil && s.Rights != "" && l.Keys() == nil {
+	if err == nil && s.Rights != "" && s.Rights != authz.Off && l.Keys() == nil {
 		err = l.SetKeys(rights.NewKey())
 	}
 	if err == nil && s.TLS != "" && l.security.TLS == "" {
@@ -54,10 +55,10 @@ func (l *Launcher) Secure(s Security) error {
 // KeyFile is the file of the cluster key.
 func (l *Launcher) KeyFile() string { return filepath.Join(l.Dir, "cluster.key") }
 
-// Keys returns the cluster keys; nil without rights.
+// Keys returns the cluster keys; nil without a key.
 func (l *Launcher) Keys() *rights.Keys { return l.root.keys.Load() }
 
-// SetKeys replaces the key file of all processes.
+// SetKeys replaces the key file of all processes. Its first call gives a key to the nodes that are made from now on.
 func (l *Launcher) SetKeys(lines ...string) error {
 	file, next := []byte(strings.Join(lines, "\n")+"\n"), l.KeyFile()+".new"
 	keys, err := rights.ParseKeys(file)
@@ -65,7 +66,23 @@ func (l *Launcher) SetKeys(lines ...string) error {
 		return err
 	}
 	l.root.keys.Store(keys)
-	return errors.Join(os.WriteFile(next, file, 0o600), os.Rename(next, l.KeyFile()))
+	return errors.Join(os.MkdirAll(l.Dir, 0o755), os.WriteFile(next, file, 0o600), os.Rename(next, l.KeyFile()))
+}
+
+// KeySettings are those that give a process the cluster key, if there is one.
+func (l *Launcher) KeySettings() []string {
+	if l.Keys() == nil {
+		return nil
+	}
+	return []string{"rights.keyFile=" + l.KeyFile()}
+}
+
+// Tandemctl returns the words of a command of the tandemctl in bin. It acts as root if there is a cluster key.
+func (l *Launcher) Tandemctl(bin string, words ...string) []string {
+	if l.Keys() != nil {
+		words = append([]string{"--key-file=" + l.KeyFile()}, words...)
+	}
+	return append([]string{filepath.Join(bin, "tandemctl")}, words...)
 }
 
 // Certificate is the PEM file with the certificate of all nodes and its key. The certificate is its own CA.
@@ -94,10 +111,10 @@ func MakeCertificateUntil(file string, end time.Time) error {
 }
 
 // securitySettings are those of one service.
-func (l *Launcher) securitySettings(service string) (all []string) {
-	s, file := l.security, l.Certificate()
+func (l *Launcher) securitySettings(service string) []string {
+	all, s, file := l.KeySettings(), l.security, l.Certificate()
 	if s.Rights != "" {
-		all = append(all, "rights.mode="+s.Rights, "rights.keyFile="+l.KeyFile())
+		all = append(all, "rights.mode="+s.Rights)
 	}
 	if s.TLS == "" {
 		return all
