@@ -136,8 +136,8 @@ torture-ledger: build ## Put ledgers under load and faults, and check their hist
 ledger-scenes: build ## Upgrade a ledger under load, and append 20 million entries within 1 GiB.
 	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade purge)))
 
-# LAYOUT=witness plays the scenes faults and rolling on a pair with a witness.
-# Variables: DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n
+# LAYOUT=witness plays the scenes faults, rolling and rotation on a pair with a witness.
+# Variables: DURATION=10m SCENES=faults,once,rolling,upgrade,secure,rotation,pairs,standin,slaveread FORM=broker SEED=n
 .PHONY: torture-proxy
 torture-proxy: build ## Account for every message while RocketMQ's clients work through faults.
 	@$(call play,proxyfaults,$(call tests,$(SCENES)),-form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -seed $(or $(SEED),0))

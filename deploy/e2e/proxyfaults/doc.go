@@ -25,9 +25,11 @@
 //	rolling  all processes are restarted in turn under ordered listeners of 0.5 s; nothing may repeat or be refused
 //	upgrade  a group of version 0.9.0 is upgraded node by node, with changes of the master in both directions
 //	secure   such a group is upgraded, gets rights and TLS, a new secret and a new cluster key; no send may fail
+//	rotation the cluster key is replaced three times; no send may fail, nothing may repeat, and the master stays
 //
 // The scene faults needs a -duration of about 4 minutes for one fault of each kind.
-// With -layout witness, faults and rolling have a pair with a witness in place of three nodes.
+// With -layout witness, faults, rolling and rotation have a pair with a witness in place of three nodes.
+// All processes have a cluster key.
 //
 // With -form broker each node is one process, so a fault of one service is one of all three, and the upgrade turns the
 // separate services of version 0.9.0 into brokers.

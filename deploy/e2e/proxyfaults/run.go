@@ -82,6 +82,8 @@ func (r *run) choose(l *cluster.Launcher) (s script) {
 		if r.scene == "secure" {
 			s.play, r.load.Env = r.playSecure, credentialsOf(firstSecret)
 		}
+	case "rotation":
+		s.play, r.groups, r.load.work = r.playRotation, slices.Concat(r.groups, classics), 20*time.Millisecond
 	case "pairs":
 		s = script{start: r.startPairs, play: r.playPairs, topics: []string{push.Topic, fifo.Topic}}
 		r.groups = []group{push, simple, fifo, classic, classicFIFO}

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
@@ -24,13 +22,15 @@ func credentialsOf(secret string) []string {
 	return []string{"TANDEM_ACCESS_KEY=" + application, "TANDEM_SECRET_KEY=" + secret}
 }
 
-// playSecure takes a group of the last release to enforced rights and TLS on all ports, as the manual says.
+// playSecure takes a group of the last release, which has a cluster key, to this release's default, and from there to
+// enforced rights and TLS on all ports, as the manual says.
 func (r *run) playSecure(ctx context.Context) {
 	round := func(rightsMode, tlsMode string) func() {
 		return func() { r.round(ctx, cluster.Security{Rights: rightsMode, TLS: tlsMode}) }
 	}
 	for _, s := range []step{
-		{"upgrade", round("", "")},
+		{"upgrade to the default of rights.mode", round("", "")},
+		{"a new cluster key", func() { r.rotateKey(ctx) }},
 		{"rights.mode audit", round(authz.Audit, "")},
 		{"an account with the least grants", func() { r.grantUntilNothingIsDenied(ctx) }},
 		{"rights.mode enforce", round(authz.Enforce, "")},
@@ -38,7 +38,7 @@ func (r *run) playSecure(ctx context.Context) {
 		{"tls.mode dial", round(authz.Enforce, grpcx.TLSDial)},
 		{"the clients get a new secret, and speak TLS", func() { r.rotateSecret(ctx) }},
 		{"tls.mode require", round(authz.Enforce, grpcx.TLSRequire)},
-		{"a new cluster key", func() { r.rotateKey(ctx) }},
+		{"a new cluster key, with accounts", func() { r.rotateKey(ctx) }},
 	} {
 		r.Say("%s", s.name)
 		s.do()
@@ -150,19 +150,6 @@ func (r *run) rotateSecret(ctx context.Context) {
 	}
 	r.restartClients(ctx)
 	set(&configsyncv1.SetSecret{})
-}
-
-// rotateKey lists the new key last, then first, and then alone. No process is restarted.
-func (r *run) rotateKey(ctx context.Context) {
-	file := must.Get(os.ReadFile(r.KeyFile()))
-	old, next := strings.TrimSpace(string(file)), rights.NewKey()
-	for _, keys := range [][]string{{old, next}, {next, old}, {next}} {
-		must.Do(r.SetKeys(keys...))
-		r.awaitReports(ctx, "the keys in all processes", func(p *config.ProcessRights) bool {
-			return slices.Equal(p.GetStatus().GetKeyIds(), r.Keys().IDs())
-		})
-		r.awaitClients(ctx)
-	}
 }
 
 // checkEncrypted adds whether the raw links have TLS.
