@@ -126,7 +126,7 @@ func applicationProbes() (all []probe) {
 			}
 		}
 	}
-	return all
+	return append(all, protectedProbes()...)
 }
 
 // applicationGoals are bounds of the ratio to RocketMQ.
@@ -175,8 +175,8 @@ func applicationRows() (all []row) {
 	return all
 }
 
-// narrow limits the rows of production, Java clients, idle queues and windows to some loads and servers; an empty
-// list means all. Without RocketMQ the figures stand alone.
+// narrow limits the rows of production, Java clients, idle queues, windows and protected to some loads and servers;
+// an empty list means all. Without RocketMQ the figures stand alone.
 func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 	var names []string
 	for _, l := range loads {
@@ -210,6 +210,8 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 			keep = slices.Contains(someServers, server) && slices.Contains(someLoads, l)
 		case r.id == idleID, r.id == restID:
 			keep = slices.Contains(someServers, server)
+		case r.id == protectedID:
+			keep = slices.Contains(someServers, strings.TrimSuffix(server, withClusterKey)) && slices.Contains(someLoads, l)
 		case r.id == dedupID:
 			keep = slices.Contains(someLoads, dedupLoad(l))
 		}

@@ -34,6 +34,7 @@
 //	config    nine config sync nodes with 100,000 topics and 1,000,000 offsets: takes minutes, measured once
 //	idle      100,000 idle queues beside 8: see below
 //	rights    enforced rights beside none, for puts and for Java clients that sign in both cases; a catch-up over TLS
+//	protected sends with a cluster key and the default of rights.mode, beside the mode off, in both forms
 //	dedup     sends and puts with dedup.window beside none; ten million messages in a window: see below
 //	traces    64 classic sends under way, with a ratio of samples of 0.01, of 1, and a frozen collector, beside no exporter
 //	production     capacity, synchronous flush, catch-up, fan-out, idle clients and zones, beside RocketMQ 5.5: see below

@@ -77,7 +77,8 @@ func compare(id, of, beside, name string, g goal) row {
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
 	return slices.Concat(storageRows(), ledgerRows(), diskRows(), witnessRows(), configRows(), idleRows(),
-		restRows(), applicationRows(), productionRows(), rightsRows(), dedupRows(), traceRows(), storeRows())
+		restRows(), applicationRows(), productionRows(), rightsRows(), protectedRows(), dedupRows(), traceRows(),
+		storeRows())
 }
 
 func storageRows() []row {
@@ -164,7 +165,7 @@ func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
 		long := []string{
 			"config", "key", idleID, applicationsID, classicID, productionID, rightsID, witnessID, dedupID, tracesID,
-			restID, storeID, snapshotID,
+			protectedID, restID, storeID, snapshotID,
 		}
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}

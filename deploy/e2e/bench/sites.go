@@ -127,7 +127,7 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	server, traceSetting, traced := strings.Cut(server, withTraces)
 	server, hasZones := strings.CutSuffix(server, inZones)
 	form, programs := cluster.Broker, []string{"broker"}
-	if server == toServices {
+	if strings.HasPrefix(server, toServices) {
 		form, programs = cluster.Services, []string{cluster.Proxy, cluster.Storage, cluster.ConfigSync}
 	}
 	lifetime, rounds := &v.inPart, v.rounds
@@ -139,10 +139,7 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	if traced {
 		l.Common = append(l.Common, v.exportKeys(ctx, traceSetting)...)
 	}
-	if server == toGuarded {
-		v.needs(rightsPackage)
-		must.Do(l.Secure(enforced))
-	}
+	v.protect(l, server)
 	if v.secure {
 		v.needs(rightsPackage)
 		must.Do(l.Secure(secured))
