@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
@@ -171,8 +172,8 @@ func (v *View) reportWatchFailure(err error) {
 	v.mu.Lock()
 	v.state.UpToDate, v.state.Reason, v.state.Remedy = false, reason, cmp.Or(remedy, errConnecting.Remedy)
 	v.mu.Unlock()
-	var timeout time.Duration // A restart explains only that the node is away.
-	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason {
+	var timeout time.Duration // A restart, or a rotation of the cluster key, explains a short failure.
+	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason || reason == rights.ErrKeyRemoved.Reason {
 		timeout = loglevel.WarnAfter
 	}
 	v.opts.Log.Log(context.Background(), v.failureLog.FailedWithWarnDelay(timeout, reason),
