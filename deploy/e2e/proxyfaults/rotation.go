@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -19,6 +18,8 @@ import (
 
 // playRotation only rotates the cluster key, so no send may fail, and nothing may be stored or consumed twice.
 func (r *run) playRotation(ctx context.Context) {
+	r.audit(ctx)
+	before := r.history.Repeats() // Classic consumers repeat messages when they first divide the queues.
 	for range 3 {
 		r.Say("a new cluster key")
 		r.rotateKey(ctx)
@@ -33,10 +34,8 @@ func (r *run) playRotation(ctx context.Context) {
 		}
 	}
 	r.None("rotation: sends that are stored twice", duplicates)
-	for _, g := range r.groups {
-		repeats, _ := r.facts.Repeats(g, everyMessage)
-		r.None("rotation: repeats, group "+g.Name, judge.Texts(repeats))
-	}
+	repeats := r.history.Repeats() - before
+	r.Check("rotation: messages that are consumed again", repeats, "0", repeats == 0)
 }
 
 // rotateKey lists the new key last, then first, and then alone. No process is restarted. Each slave must replace its
