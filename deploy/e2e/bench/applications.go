@@ -211,7 +211,8 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 		case r.id == idleID, r.id == restID:
 			keep = slices.Contains(someServers, server)
 		case r.id == protectedID:
-			keep = slices.Contains(someServers, strings.TrimSuffix(server, withClusterKey)) && slices.Contains(someLoads, l)
+			form := strings.TrimSuffix(server, withClusterKey)
+			keep = slices.Contains(someServers, form) && slices.Contains(someLoads, l)
 		case r.id == dedupID:
 			keep = slices.Contains(someLoads, dedupLoad(l))
 		}

@@ -61,7 +61,8 @@ func protectedRows() (all []row) {
 	for _, l := range protectedLoads {
 		for _, form := range []string{toServices, toBroker} {
 			keyed, off := l.at(form+withClusterKey), l.at(form+withModeOff)
-			all = append(all, compare(protectedID, keyed, off, perSecond, 0.95), compare(protectedID, keyed, off, cpuEach, 0))
+			all = append(all, compare(protectedID, keyed, off, perSecond, 0.95),
+				compare(protectedID, keyed, off, cpuEach, 0))
 		}
 	}
 	return all

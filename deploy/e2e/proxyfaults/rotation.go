@@ -60,7 +60,7 @@ func (r *run) rotateKey(ctx context.Context) {
 	}
 	r.awaitClients(ctx)
 	elections := len(r.Status(ctx, must.Get(r.Ready(ctx))).GetEpochs()) - epochs
-	r.Check(fmt.Sprint(r.scene, ": elections in the rotation to key ", r.Keys().IDs()[0]), elections, "0", elections == 0)
+	r.Check(r.scene+": elections in the rotation to key "+r.Keys().IDs()[0], elections, "0", elections == 0)
 }
 
 // awaitKeys waits until every process has the keys of the file, and the first key has sealed the accounts, if any.

@@ -106,7 +106,9 @@ func TestRightsRotationOfTheKey(t *testing.T) {
 			if i == 1 {
 				s.as(authz.Node(next.Keys))
 			}
-			s.await("the keys", func(s *ledgerv1.StatusResponse) bool { return slices.Equal(s.GetRights().GetKeyIds(), ids) })
+			s.await("the keys", func(s *ledgerv1.StatusResponse) bool {
+				return slices.Equal(s.GetRights().GetKeyIds(), ids)
+			})
 		}
 		index := appender.put(group, "entry").GetIndex()
 		for _, s := range group {

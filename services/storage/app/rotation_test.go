@@ -41,7 +41,8 @@ func (r *appenderRig) sendSteadily() (stop func() int) {
 				p.RetryPolicy = produce.RetryWhileNotStored
 				ctx, cancel := context.WithTimeout(r.t.Context(), testkit.Patience)
 				results, err := r.Append(ctx, &p)
-				if cancel(); err != nil || results[0].GetStatus() != client.StatusOK || results[0].GetAckedSlaves() == 0 {
+				cancel()
+				if err != nil || results[0].GetStatus() != client.StatusOK || results[0].GetAckedSlaves() == 0 {
 					r.t.Errorf("send %d of sender %d: %v, %v", i, sender, results, err)
 					return
 				}
@@ -98,7 +99,9 @@ func TestARotationOfTheKeyFailsNoSend(t *testing.T) {
 			}
 			keys.List(next.Key)
 			for i, n := range nodes[1:] {
-				n.await("a new link", func(s *storagev1.StatusResponse) bool { return s.GetUpstream().GetConnects() > links[i+1] })
+				n.await("a new link", func(s *storagev1.StatusResponse) bool {
+					return s.GetUpstream().GetConnects() > links[i+1]
+				})
 			}
 			nodes[1].awaitEnd(master.end64() + 1)
 
@@ -106,7 +109,7 @@ func TestARotationOfTheKeyFailsNoSend(t *testing.T) {
 			master.awaitQueued(appendedTopic, confirmed)
 			stored, status := len(master.queued(appendedTopic)), master.status()
 			if stored != confirmed || len(status.GetEpochs()) != epochs || !status.GetOpen() {
-				t.Errorf("%d sends are confirmed, and %d stored; there were %d epochs: %v", confirmed, stored, epochs, status)
+				t.Errorf("%d confirmed, %d stored; there were %d epochs: %v", confirmed, stored, epochs, status)
 			}
 		})
 	}
