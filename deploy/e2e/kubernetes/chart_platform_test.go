@@ -175,12 +175,14 @@ func TestChartRestrictsTheNetwork(t *testing.T) {
 // check.
 func TestChartMakesTheClusterKey(t *testing.T) {
 	first, err := helm(t, "template mq", "")
-	if again, _ := helm(t, "template mq", ""); err != nil || again != first || strings.Contains(first, "\nkind: Secret") {
+	again, _ := helm(t, "template mq", "")
+	if err != nil || again != first || strings.Contains(first, "\nkind: Secret") {
 		t.Errorf("two renderings differ, or have a Secret: %v", err)
 	}
 	const own = `--set-json pod.spec={"serviceAccountName":"s3","containers":[{"name":"broker","args":["-set=a=b"]}]}`
 	for flags, image := range map[string]string{
-		"": "broker", own: "broker", "--set form=services": "storage", "--set-json groups=[] --set ledger.nodes=3": "ledger",
+		"": "broker", own: "broker", "--set form=services": "storage",
+		"--set-json groups=[] --set ledger.nodes=3":              "ledger",
 		"--set rights.keySecret=mq-cluster-key,tls.nodeSecret=n": "broker",
 	} {
 		out, err := helm(t, "template mq", "-s templates/key.yaml "+flags)

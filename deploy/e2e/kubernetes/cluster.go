@@ -31,7 +31,7 @@ type kube struct {
 	containerd string // its socket, as seen from outside the cluster's mounts
 }
 
-// start starts the cluster, which also gets the images of an old tree, if any. It must be stopped, also after a failure.
+// start starts the cluster, with the images of an old tree too, if any. It must be stopped, also after a failure.
 func (k *kube) start(ctx context.Context, log, old string) {
 	cmd := exec.Command("deploy/e2e/kubernetes/cluster.sh", k.dir) //nolint:noctx // a signal would skip its clean-up
 	cmd.Env = append(os.Environ(), "OLD_TREE="+old)

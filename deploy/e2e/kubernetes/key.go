@@ -41,7 +41,7 @@ func (s *story) rollBack(ctx context.Context, revision int) {
 	must.Get(s.run(ctx, "helm rollback mq %d --wait --timeout 6m", revision))
 }
 
-// tryWithoutKey administers from pods of no release. Each command must fail for the reason, or succeed if that is empty.
+// tryWithoutKey administers from pods of no release. Each command must fail for the reason, or else succeed.
 func (s *story) tryWithoutKey(ctx context.Context, reason string) {
 	group := s.brokerGroups[0]
 	node := "mq-" + group + "-0.mq-nodes.default.svc.cluster.local"
@@ -50,17 +50,21 @@ func (s *story) tryWithoutKey(ctx context.Context, reason string) {
 		image += ":old"
 	}
 	must.Get(s.tandemctl(ctx, group, "topic create spare"))
-	commands := []string{"backup /data/b.tar --addr " + node + ":10911", "topic delete spare --yes --addr " + node + ":10921"}
+	commands := []string{
+		"backup /data/b.tar --addr " + node + ":10911", "topic delete spare --yes --addr " + node + ":10921",
+	}
 	if reason != "" {
 		commands = append(commands, "topic delete spare --yes --addr "+s.endpoint)
 	}
 	for _, command := range commands {
-		must.Get(s.run(ctx, "kubectl run other --image %s --image-pull-policy Never --restart Never --command -- tandemctl %s",
-			image, command))
+		const run = "kubectl run other --image %s --image-pull-policy Never --restart Never --command -- tandemctl %s"
+		must.Get(s.run(ctx, run, image, command))
 		const code = "{.status.containerStatuses[0].state.terminated.exitCode}"
 		must.Get(s.run(ctx, "kubectl wait pod/other --for jsonpath=%s --timeout %v", code, patience))
-		exit, out := must.Get(s.run(ctx, "kubectl get pod other -o jsonpath=%s", code)), must.Get(s.run(ctx, "kubectl logs other"))
-		must.Hold((exit == "0") == (reason == "") && strings.Contains(out, reason), "%s exits with %s: %s", command, exit, out)
+		exit := must.Get(s.run(ctx, "kubectl get pod other -o jsonpath=%s", code))
+		out := must.Get(s.run(ctx, "kubectl logs other"))
+		must.Hold((exit == "0") == (reason == "") && strings.Contains(out, reason),
+			"%s exits with %s: %s", command, exit, out)
 		s.Say("without the key, %s exits with %s", command, exit)
 		s.deletePod(ctx, "other")
 	}
@@ -73,7 +77,8 @@ func (s *story) clusterKey(ctx context.Context) string {
 // applyRenderedHook runs the pod that makes the key as Argo CD does before each sync, without a look at the cluster.
 func (s *story) applyRenderedHook(ctx context.Context) {
 	before, file := s.clusterKey(ctx), filepath.Join(s.Root, "key.yaml")
-	must.Do(os.WriteFile(file, []byte(must.Get(s.run(ctx, "helm template mq deploy/helm -s templates/key.yaml"))), 0o600))
+	hook := must.Get(s.run(ctx, "helm template mq deploy/helm -s templates/key.yaml"))
+	must.Do(os.WriteFile(file, []byte(hook), 0o600))
 	must.Get(s.run(ctx, "kubectl create -f %s", file))
 	must.Get(s.run(ctx, "kubectl wait pod/mq-keygen --for jsonpath={.status.phase}=Succeeded --timeout %v", patience))
 	must.Get(s.run(ctx, "kubectl delete -f %s", file))

@@ -49,7 +49,7 @@ func TestKeygenCreatesASecret(t *testing.T) {
 		if err == nil {
 			_, err = rights.ParseKeys([]byte(secret["stringData"]["cluster.key"]))
 		}
-		got := strings.Join([]string{r.Method, r.URL.Path, r.Header.Get("Authorization"), secret["metadata"]["name"]}, " ")
+		got := r.Method + " " + r.URL.Path + " " + r.Header.Get("Authorization") + " " + secret["metadata"]["name"]
 		if err != nil || got != "POST /api/v1/namespaces/shop/secrets Bearer t mq" {
 			t.Errorf("%s: %v", got, err)
 		}
@@ -61,7 +61,8 @@ func TestKeygenCreatesASecret(t *testing.T) {
 	env := map[string]string{"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": port}
 	out, account := newSyncBuffer(), t.TempDir()
 	a := &app{out: out, env: func(name string) string { return env[name] }}
-	if err := a.createKeySecret(t.Context(), account, "mq"); err == nil || !strings.Contains(err.Error(), "only in a pod") {
+	create := func() error { return a.createKeySecret(t.Context(), account, "mq") }
+	if err := create(); err == nil || !strings.Contains(err.Error(), "only in a pod") {
 		t.Errorf("outside a pod: %v", err)
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw})
@@ -70,12 +71,12 @@ func TestKeygenCreatesASecret(t *testing.T) {
 	}
 	for status, want := range map[int]string{http.StatusCreated: "Created", http.StatusConflict: "Kept"} {
 		answers <- status
-		if err := a.createKeySecret(t.Context(), account, "mq"); err != nil || !strings.Contains(out.String(), want) {
+		if err := create(); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%d: %v, %s", status, err, out.String())
 		}
 	}
 	answers <- http.StatusForbidden
-	if err := a.createKeySecret(t.Context(), account, "mq"); err == nil || !strings.Contains(err.Error(), "Forbidden: no role") {
+	if err := create(); err == nil || !strings.Contains(err.Error(), "Forbidden: no role") {
 		t.Errorf("without the permission: %v", err)
 	}
 }
