@@ -36,6 +36,9 @@ func (id *Identity) Decide(from netip.Addr, anyOf Action, on Resource) Decision 
 	if id.super {
 		return Decision{Allowed: true, Action: anyOf.first(), Resource: on}
 	}
+	if anyOf == All && id.name == Anonymous { // Its List is only for DecideRoute.
+		anyOf &^= List
+	}
 	from = plainAddress(from)
 	d := id.byRules(from, anyOf, on)
 	if on.Kind != TopicKind || d.Excepted() {

@@ -60,7 +60,7 @@ func TestWhoIsTheCaller(t *testing.T) {
 
 func TestTheCertificateOfADisabledAccountSelectsNoOther(t *testing.T) {
 	s := Compile(&Document{Accounts: []Account{
-		{Name: Anonymous},
+		{Name: Anonymous, Rules: []Rule{{Actions: Pub}}},
 		{Name: "app", Disabled: true, Certificates: []string{"app.example"}},
 		{Name: "team", Certificates: []string{"team.example"}},
 	}}, keysOf(NewKey()))

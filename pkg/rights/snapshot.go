@@ -11,6 +11,7 @@ type Snapshot struct {
 	document     *Document
 	accounts     map[string]*Identity
 	certificates map[string]*Identity // nil: the certificate's account is disabled
+	anonymous    *Identity            // nil: callers without credentials get routes at most
 	secrets      map[string]bool
 	unreadable   []string
 	until        time.Time // the next end of an overlap; zero: none
@@ -55,6 +56,9 @@ func compile(d *Document, keys *Keys, now time.Time) *Snapshot {
 			s.unreadable = append(s.unreadable, a.Name)
 		}
 		s.accounts[a.Name] = id
+		if a.Name == Anonymous && allowsMoreThanRoutes(a.Rules) {
+			s.anonymous = id
+		}
 		for _, name := range a.Certificates {
 			s.certificates[name] = id
 		}
@@ -111,6 +115,7 @@ func (s *Snapshot) ByName(name string) (*Identity, error) {
 
 // WithoutToken returns the account of a caller that sent no credentials. The first name in its verified certificate
 // that has an account decides; without one it is Anonymous. If that account is disabled, the caller is refused.
+// So it is while Anonymous may do nothing but List, because any account may read some things, such as the layout.
 func (s *Snapshot) WithoutToken(certificateNames ...string) (*Identity, error) {
 	if s.document == nil {
 		return nil, ErrNotLoaded
@@ -122,8 +127,8 @@ func (s *Snapshot) WithoutToken(certificateNames ...string) (*Identity, error) {
 			return nil, ErrBadCredentials
 		}
 	}
-	if id := s.accounts[Anonymous]; id != nil {
-		return id, nil
+	if s.anonymous != nil {
+		return s.anonymous, nil
 	}
 	return nil, ErrNoCredentials
 }

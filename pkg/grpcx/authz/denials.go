@@ -82,6 +82,9 @@ func (c *Caller) deny(f *found, why cause, d rights.Decision) error {
 		why.method = c.method
 	}
 	explain := func() error {
+		if why.action == rights.List && c.isUnsigned(f) {
+			return c.unsignedRouteError(f, d)
+		}
 		switch {
 		case c.level == nodeOnly && c.g.On() && errors.Is(f.err, rights.ErrNoCredentials): // a slave shows it in its status
 			return rights.ErrNoCredentials.WithRemedy("give every process the same rights.keyFile")

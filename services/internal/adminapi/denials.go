@@ -36,9 +36,10 @@ func (s accountService) ListDenials(
 		if !slices.ContainsFunc(status.Processes, mayHaveACLs) {
 			return nil, config.ErrRightsOff.WithMsg("rights are off in all processes")
 		}
-		all := slices.DeleteFunc(sumDenials(status.Processes, maxAge), presentAccounts(ctx, c).allow)
+		accounts := presentAccounts(ctx, c)
+		all := slices.DeleteFunc(sumDenials(status.Processes, maxAge), accounts.allow)
 		out := &response{Denials: fittingMessages(all)}
-		out.OmittedDenials, out.Commands = int32(len(all)-len(out.GetDenials())), commandsToAllow(out.GetDenials())
+		out.OmittedDenials, out.Commands = int32(len(all)-len(out.GetDenials())), accounts.commandsFor(out.GetDenials())
 		for _, p := range status.Problems {
 			out.Findings = append(out.Findings, clusterFindingOf(p, nil, true))
 		}
@@ -101,25 +102,59 @@ func presentAccounts(ctx context.Context, c *admin.Cluster) accountsByName {
 	return all
 }
 
-// allow reports whether a call that was denied would pass now.
-func (all accountsByName) allow(d *authzv1.Denial) bool {
-	id := all[d.GetAccount()]
-	action, invalidAction := rights.ParseActions(d.GetAction())
-	on, invalidResource := rights.ParseResource(d.GetResource())
-	if id == nil || invalidAction != nil || invalidResource != nil || d.GetReason() != rights.ErrDenied.Reason {
-		return false
-	}
-	return id.Decide(DeniedHost(d), action, on).Allowed
+// isOfUnsignedRoute reports whether a denial is about a request for a route without credentials.
+func isOfUnsignedRoute(d *authzv1.Denial) bool {
+	return d.GetAction() == rights.List.String() && (d.GetReason() == rights.ErrNoCredentials.Reason ||
+		d.GetReason() == rights.ErrDenied.Reason && d.GetAccount() == rights.Anonymous)
 }
 
-// commandsToAllow returns a list that may be pasted as it is, so it has only commands that grant a right on one name.
-func commandsToAllow(denials []*authzv1.Denial) (commands []string) {
+// decide decides about a denied call again. A call that no rule can allow gets the zero value.
+func (all accountsByName) decide(d *authzv1.Denial) rights.Decision {
+	var id *rights.Identity
+	if isOfUnsignedRoute(d) {
+		id = all[rights.Anonymous]
+	} else if d.GetReason() == rights.ErrDenied.Reason {
+		id = all[d.GetAccount()]
+	}
+	action, invalidAction := rights.ParseActions(d.GetAction())
+	topic, isTopic := strings.CutPrefix(d.GetResource(), "Topic:")
+	on, invalidResource := rights.ParseResource(d.GetResource())
+	switch {
+	case id == nil || invalidAction != nil:
+	case action == rights.List && isTopic:
+		return id.DecideRoute(DeniedHost(d), topic)
+	case invalidResource == nil:
+		return id.Decide(DeniedHost(d), action, on)
+	}
+	return rights.Decision{}
+}
+
+// allow reports whether a call that was denied would pass now.
+func (all accountsByName) allow(d *authzv1.Denial) bool { return all.decide(d).Allowed }
+
+// commandsFor returns a list that may be pasted as it is. So besides the rule for unsigned routes, it has only commands
+// that grant a right on one name.
+func (all accountsByName) commandsFor(denials []*authzv1.Denial) (commands []string) {
+	add := func(command string) {
+		if !slices.Contains(commands, command) {
+			commands = append(commands, command)
+		}
+	}
+	anonymous, exists := all[rights.Anonymous]
 	for _, d := range denials {
 		_, command, _ := strings.Cut(d.GetRemedy(), " with: ")
 		on, invalid := rights.ParseResource(d.GetResource())
 		exact := invalid == nil && (on.IsName() && on.String() == d.GetResource() || on.Kind == rights.ClusterKind)
-		if exact && strings.HasPrefix(command, "tandemctl rights grant ") && !slices.Contains(commands, command) {
-			commands = append(commands, command)
+		switch {
+		case !isOfUnsignedRoute(d):
+			if exact && strings.HasPrefix(command, "tandemctl rights grant ") {
+				add(command)
+			}
+		case !exists:
+			add(rights.CreateAnonymousCommand)
+			add(rights.GrantRoutesCommand)
+		case anonymous != nil && !all.decide(d).Excepted(): // Otherwise somebody has denied it on purpose.
+			add(rights.GrantRoutesCommand)
 		}
 	}
 	return commands

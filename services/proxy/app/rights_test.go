@@ -240,7 +240,7 @@ func TestAClassicProducerIsLedToTheDenial(t *testing.T) {
 	t.Parallel()
 	c, fallback := newSecuredRig(t, "NORMAL").may().classic(), fields{"topic": "TBW102"}
 	c.call(17, 105, fallback, "")
-	c.says(c.call(16, 105, nil, ""), "--action Pub", "for a consumer, with --action Sub")
+	c.says(c.call(16, 105, nil, ""), "a producer needs Pub on the topic, and a consumer needs Sub", "--action List")
 	c.call(0, 105, fallback, "")
 }
 

@@ -81,7 +81,7 @@
 //   - classic-4.4.0 (Java), which sends to the port two below the route's port: push, batch, send-kinds, fifo,
 //     delay-level, tx-commit, tx-check, retry-dlq, err-body.
 //   - classic-go-2.1.2, and classic-go-2.1.3, a commit of December 2025 before that release: 4.9.7's scenes but
-//     send-receive, send-kinds, tls and trace.
+//     send-receive, send-kinds, tls and trace; and pull, whose consumer does not sign its requests for routes.
 //   - classic-cpp-0.4.4, the C++ library in PyPI's rocketmq: send-receive, push, tag-filter, batch, send-kinds, fifo,
 //     delay-level, retry-dlq, restart, broadcast, err-topic, err-secret, failover.
 //   - mqadmin-5.3.3: admin.

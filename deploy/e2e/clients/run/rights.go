@@ -80,6 +80,11 @@ func (s *site) createAccounts(ctx context.Context, stem string, scenarios []stri
 		create := &configsyncv1.RightsChange_Create{Create: &configsyncv1.CreateAccount{Account: account, Secret: secret}}
 		req.Changes = append(req.Changes, &config.RightsChange{Account: account.GetName(), Change: create})
 	}
+	if slices.Contains(scenarios, "pull") { // The Go client's pull consumer does not sign its requests for routes.
+		account := &config.Account{Rules: cluster.Grants("List Topic:*")}
+		create := &configsyncv1.RightsChange_Create{Create: &configsyncv1.CreateAccount{Account: account, SkipExisting: true}}
+		req.Changes = append(req.Changes, &config.RightsChange{Account: rights.Anonymous, Change: create})
+	}
 	resp := must.Get(home.Config.Rights().Change(ctx, req))
 	must.Do(home.Await(ctx, "the accounts at the proxies", func() bool {
 		all, err := s.guards(ctx)

@@ -17,7 +17,7 @@ var scenarios = slices.Concat(jobScenarios, []string{
 	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
 	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
 	"err-secret", "err-right", "batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace", "admin",
-	"failover",
+	"failover", "pull",
 }, featureScenarios)
 
 // restartScenarios are played in the layout restarts.
@@ -25,8 +25,10 @@ var restartScenarios = []string{"steady", "push", "fifo", "share", "tx-commit"}
 
 // classicOnly and grpcOnly are the scenarios that the other protocol has no calls for.
 var (
-	classicOnly = []string{"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace"}
-	grpcOnly    = []string{"steady", "three-topics", "invisible", "change-invisible", "err-type"}
+	classicOnly = []string{
+		"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace", "pull",
+	}
+	grpcOnly = []string{"steady", "three-topics", "invisible", "change-invisible", "err-type"}
 	// since5 need the classic client 5.
 	since5 = []string{"delay-time", "recall", "err-delay", "assignment"}
 	// javaOnly are not in the program of the classic Go client.
@@ -51,6 +53,8 @@ func appliesToClassic(scenario, client, layout string) bool {
 		return client == clients.Classic && scenario != "steady" && slices.Contains(restartScenarios, scenario)
 	case client == clients.Admin || scenario == "admin":
 		return client == clients.Admin && scenario == "admin"
+	case scenario == "pull":
+		return strings.HasPrefix(client, "classic-go")
 	case client == clients.ClassicCpp:
 		return slices.Contains(cppScenarios, scenario)
 	case client == clients.ClassicVIP:

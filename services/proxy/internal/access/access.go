@@ -202,20 +202,6 @@ func (c Caller) IsRevoked() bool {
 	return c.Caller != nil && c.Identity() == nil && !c.May(authz.See, rights.Resource{})
 }
 
-// CheckMaySeeRoute checks that the caller may see a topic's route, for which any right on the topic is enough. The
-// request does not say whether a producer or a consumer asks, so the denial names both grants.
-func (c Caller) CheckMaySeeRoute(topic string) error {
-	on := rights.Topic(topic)
-	if c.Caller == nil || c.Strict().May(authz.See, on) {
-		return nil
-	}
-	err := c.Check(rights.Pub|rights.Sub, on)
-	if e := errdefs.As(err); e != nil && e.Meta["action"] == rights.Pub.String() {
-		return e.WithRemedy("%s; for a consumer, with --action Sub", e.Remedy)
-	}
-	return err
-}
-
 // AutoCreateTopic checks that the caller may create a topic automatically, calls create, and audits the result.
 func (c Caller) AutoCreateTopic(topic string, create func() error) error {
 	on := rights.Topic(topic)

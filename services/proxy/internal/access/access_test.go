@@ -32,7 +32,7 @@ func open(t *testing.T, mode string) (*Gate, *Authenticator) {
 
 // install makes one account the only one. Its last secret is the present one.
 func (g *Gate) install(name string, secrets ...string) {
-	a := rights.Account{Name: name}
+	a := rights.Account{Name: name, Rules: []rights.Rule{{Resource: rights.Topic("t"), Actions: rights.Pub}}}
 	for _, secret := range secrets {
 		a.SetSecret(g.Keys(), secret, true, time.Time{})
 	}

@@ -42,7 +42,7 @@ func TestOnlyNeighboursNeedNoCredentials(t *testing.T) {
 				"a verified certificate": {from(ip, certified).signedBy("", ""), true},
 				"an account":             {from(ip, nil).signedBy("app", "secret"), near || mode == authz.Audit},
 			} {
-				if err := c.caller.CheckMaySeeRoute("orders"); (err == nil) != (c.served || mode == authz.Off) {
+				if err := c.caller.CheckRoute("orders"); (err == nil) != (c.served || mode == authz.Off) {
 					t.Errorf("mode %s, %s from %s: %v", mode, what, ip, err)
 				}
 			}

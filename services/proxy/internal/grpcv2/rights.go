@@ -63,7 +63,7 @@ func methodRights() map[string]right {
 	return map[string]right{
 		"QueryRoute": on(func(who access.Caller, r withTopic) error {
 			name := r.GetTopic().GetName()
-			return access.InvalidNameOrDenial(who.CheckMaySeeRoute(name), core.CheckTopic(name))
+			return access.InvalidNameOrDenial(who.CheckRoute(name), core.CheckTopic(name))
 		}),
 		"SendMessage": on(checkSend),
 		"ReceiveMessage": on(func(who access.Caller, r *v2.ReceiveMessageRequest) error {

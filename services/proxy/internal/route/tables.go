@@ -119,7 +119,8 @@ func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f required
 	if err == nil || !c.opts.AutoCreateTopics || isRetryOrDLQ(name) {
 		return t, err
 	}
-	if err = c.ErrorForCreator(ctx, t, err); !errors.Is(err, ErrNoTopic) {
+	// A caller that is not identified gets here if a rule allows it to ask for routes.
+	if err = c.ErrorForCreator(ctx, t, err); !errors.Is(err, ErrNoTopic) || access.CallerFrom(ctx).IsRevoked() {
 		return t, err
 	}
 	takesTopics := func(b *Broker) bool { return !b.isLost() && (!b.InLongOutage() || !b.LacksConfigLeader()) }

@@ -21,6 +21,7 @@ func scenarios() map[string]func(*scene) string {
 	return map[string]func(*scene) string{
 		"push": push, "batch": batch, "delay-level": delayLevel, "retry-dlq": retryThenDeadLetters, "share": share,
 		"restart": restart, "new-group": newGroup, "broadcast": broadcast, "request-reply": requestReply,
+		"pull":       pull,
 		"tag-filter": filter(consumer.TAG, "tag0 || tag2", 40, func(n int) bool { return n%3 != 1 }),
 		"sql-filter": filter(consumer.SQL92, "TAGS = 'tag0' AND number >= 30", 10,
 			func(n int) bool { return n%3 == 0 && n >= 30 }),
@@ -65,6 +66,27 @@ func push(s *scene) string {
 			m.GetProperty("number") == strconv.Itoa(i) && m.GetProperty("text") == text, "changed: %v", m)
 	}
 	return "200 of 200, half of them sent before the start"
+}
+
+// pull uses the consumer that does not sign its requests for routes.
+func pull(s *scene) string {
+	s.sendNumbers(0, 20)
+	c, err := rocketmq.NewPullConsumer(
+		consumer.WithNameServer(s.names), consumer.WithGroupName(s.topic), consumer.WithInstance(instance()),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithCredentials(as("consumer")))
+	must(err)
+	s.start(c, c.Subscribe(s.topic, consumer.MessageSelector{Type: consumer.TAG, Expression: "*"}))
+	seen := map[string]bool{}
+	for end := time.Now().Add(patience); len(seen) < 20; {
+		check(time.Now().Before(end), "%d of 20", len(seen))
+		if got, err := c.Poll(context.Background(), time.Second); err == nil {
+			for _, m := range got.GetMsgList() {
+				seen[string(m.Body)] = true
+			}
+			c.ACK(context.Background(), got, consumer.ConsumeSuccess)
+		}
+	}
+	return "20 of 20"
 }
 
 func filter(kind consumer.ExpressionType, expression string, n int, fits func(int) bool) func(*scene) string {

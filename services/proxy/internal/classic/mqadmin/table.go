@@ -113,7 +113,7 @@ func (h *Handlers) queryRequestTypes() []requests.Type {
 		},
 		{
 			Code: 206, Name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", Handler: h.topicList,
-			Right: requests.AnyAccount.WithNote(answerIsFiltered), About: "`topicList`",
+			Right: requests.AnyAsker.WithNote(answerIsFiltered), About: "`topicList`",
 		},
 		{
 			Code: 21, Name: "GET_ALL_TOPIC_CONFIG", Handler: h.topicTable,

@@ -39,7 +39,7 @@ func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) 
 func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
 	lists, errs := route.AskAll(h.env.Brokers.Reachable(), func(b *broker) (names []string, _ error) {
 		err := b.ConfigClient().Topics().List(ctx, "", "", func(t *config.Topic) error {
-			if maySee(r, rights.Topic(t.GetName())) {
+			if r.Caller.MaySeeRoute(t.GetName()) {
 				names = append(names, t.GetName())
 			}
 			return nil

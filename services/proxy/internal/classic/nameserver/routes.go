@@ -168,9 +168,9 @@ func (c *Conn) AuthorizeRoute(r *requests.Request) error {
 	s, name := c.service, r.Fields["topic"]
 	if name == rocketmq.TopicAutoCreate || name == rocketmq.RetryPrefix+wire.ToolsGroup || name == s.env.ClusterName ||
 		s.env.Brokers.ByName(name) != nil {
-		return r.Caller.Authenticate()
+		return r.Caller.AuthenticateForRoutes(name)
 	}
-	err := r.Caller.CheckMaySeeRoute(name)
+	err := r.Caller.CheckRoute(name)
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
 		c.recordDeniedRoute()
 	}

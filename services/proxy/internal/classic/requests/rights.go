@@ -40,6 +40,9 @@ func describeActions(anyOf rights.Action) string {
 // AnyAccount requires only valid credentials.
 var AnyAccount = Right{"an account", func(r *Request) error { return r.Caller.Authenticate() }}
 
+// AnyAsker is AnyAccount, but also passes an unsigned request if the account anonymous exists.
+var AnyAsker = Right{"an account", func(r *Request) error { return r.Caller.AuthenticateForRoutes("*") }}
+
 // OnCluster requires one of the actions on the cluster.
 func OnCluster(anyOf rights.Action) Right {
 	return Right{describeActions(anyOf) + " on the cluster", func(r *Request) error {

@@ -25,6 +25,7 @@ func gateWithQuota(t *testing.T) *access.Gate {
 	guard, err := authz.Open(authz.Options{Section: authz.Section{Mode: authz.Enforce, KeyFile: file}})
 	testkit.Must(t, err)
 	account := rights.Account{Name: rights.Anonymous, Quota: rights.Quota{SendMessages: 1}}
+	account.Rules = []rights.Rule{{Actions: rights.Pub}}
 	guard.Install(&rights.Document{Accounts: []rights.Account{account}})
 	return &access.Gate{Guard: guard}
 }
