@@ -173,14 +173,14 @@ func clientUnary(o ClientOptions) grpc.UnaryClientInterceptor {
 			defer cancel()
 		}
 		var server peer.Peer // gRPC fills it only if the call has got a working connection
-		err := invoke(ctx, method, req, reply, cc, append(slices.Clip(opts), grpc.Peer(&server))...)
+		err := invoke(withBehalfHeader(ctx), method, req, reply, cc, append(slices.Clip(opts), grpc.Peer(&server))...)
 		return clientError(err, cc, o, server.Addr != nil)
 	}
 }
 
 func clientStream(o ClientOptions) grpc.StreamClientInterceptor {
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-		cs, err := open(ctx, desc, cc, method, opts...)
+		cs, err := open(withBehalfHeader(ctx), desc, cc, method, opts...)
 		if err != nil {
 			return nil, clientError(err, cc, o, false)
 		}

@@ -21,6 +21,7 @@ type line struct {
 	Event    string    `json:"event"` // change, call or denial
 	Account  string    `json:"account"`
 	Address  string    `json:"address,omitempty"`
+	Via      string    `json:"via,omitempty"` // the process that has made the call for the account
 	Method   string    `json:"method"`
 	Action   string    `json:"action,omitempty"`
 	Resource string    `json:"resource,omitempty"`
@@ -146,6 +147,7 @@ func (a *auditLog) write(l line) {
 	attrs := []slog.Attr{slog.String("event", l.Event), slog.String("account", l.Account)}
 	for _, kv := range [][2]string{
 		{"address", l.Address},
+		{"via", l.Via},
 		{"method", l.Method},
 		{"action", l.Action},
 		{"resource", l.Resource},

@@ -21,8 +21,10 @@ func (m *method) onlyAuditUnary(next grpc.MethodHandler) grpc.MethodHandler {
 		return next(srv, ctx, decode,
 			func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 				return outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
-					resp, err := handler(ctx, req)
-					m.audit(m.g.callerOf(ctx, m.name).begin(), "", req, err)
+					c := m.g.callerOf(ctx, m.name).begin()
+					who := c.actorOf(ctx)
+					resp, err := handler(who.passOn(ctx), req)
+					m.audit(c, who, req, err)
 					return resp, err
 				})
 			})
@@ -32,9 +34,11 @@ func (m *method) onlyAuditUnary(next grpc.MethodHandler) grpc.MethodHandler {
 // onlyAuditStream is onlyAuditUnary for a stream.
 func (m *method) onlyAuditStream(next grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, ss grpc.ServerStream) error {
-		s := &auditedStream{ServerStream: ss}
+		c := m.g.callerOf(ss.Context(), m.name).begin()
+		who := c.actorOf(ss.Context())
+		s := &auditedStream{ServerStream: ss, ctx: who.passOn(ss.Context())}
 		err := next(srv, s)
-		m.audit(m.g.callerOf(ss.Context(), m.name).begin(), "", s.request.get(), err)
+		m.audit(c, who, s.request.get(), err)
 		return err
 	}
 }
@@ -42,8 +46,11 @@ func (m *method) onlyAuditStream(next grpc.StreamHandler) grpc.StreamHandler {
 // auditedStream keeps the first request.
 type auditedStream struct {
 	grpc.ServerStream
+	ctx     context.Context //nolint:containedctx // a stream has one
 	request firstRequest
 }
+
+func (s *auditedStream) Context() context.Context { return s.ctx }
 
 func (s *auditedStream) RecvMsg(req any) error {
 	err := s.ServerStream.RecvMsg(req)

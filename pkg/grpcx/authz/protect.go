@@ -183,24 +183,28 @@ func (m *method) call(ctx context.Context, c *Caller, req any, handler grpc.Unar
 	if err := m.checkRequest(c, req, false); err != nil {
 		return nil, err
 	}
-	account := c.logName(c.find()) // the call may remove it
+	var who actor
+	if m.audited {
+		who = c.actorOf(ctx) // The call may remove its account.
+		ctx = who.passOn(ctx)
+	}
 	resp, err := handler(ctx, req)
 	if err == nil && m.ByHandler && !c.checked.Load() {
 		resp, err = nil, ErrUnchecked
 	}
 	if m.audited {
-		m.audit(c, account, req, err)
+		m.audit(c, who, req, err)
 	}
 	return resp, err
 }
 
 // audit writes a call that has ended to the audit log. The request may be nil.
-func (m *method) audit(c *Caller, account string, req any, err error) {
+func (m *method) audit(c *Caller, who actor, req any, err error) {
 	if errdefs.As(err) == nil {
 		err = grpcx.FromStatus(err) // A handler may have made the status itself.
 	}
-	l := c.callLine(account, "call", err)
-	l.Resource = m.resources(req)
+	l := c.callLine(who.account, "call", err)
+	l.Address, l.Via, l.Resource = who.address, who.via, m.resources(req)
 	switch preview := req.(type) {
 	case interface{ GetDryRun() bool }:
 		l.DryRun = preview.GetDryRun()
@@ -267,13 +271,17 @@ func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 			}
 			return err
 		}
-		account := c.logName(c.find())
+		var who actor
+		if m.audited {
+			who = c.actorOf(s.ctx)
+			s.ctx = who.passOn(s.ctx)
+		}
 		err := desc.Handler(srv, s)
 		if lost := s.lost.Load(); lost != nil && (err == nil || errors.Is(err, context.Canceled)) {
 			err = *lost
 		}
 		if m.audited && (!m.byRequest || s.passed.Load()) { // Otherwise the log has a denial.
-			m.audit(c, account, s.request.get(), err)
+			m.audit(c, who, s.request.get(), err)
 		}
 		return err
 	}

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 const (
@@ -23,14 +25,17 @@ const (
 	grantRoutes     = "tandemctl rights grant anonymous --action List --resource 'Topic:*'"
 )
 
-// newLoneSecuredRig is newSecuredRig on nodes of its own, for a test that creates the account anonymous.
-func newLoneSecuredRig(t *testing.T) *rig {
-	nodes, err := startSecured(scratch, t.TempDir(), cluster.Services)
+// newLoneRig starts nodes of its own and a proxy in a mode. The proxy creates topics, and serves administrators.
+func newLoneRig(t *testing.T, mode string) *rig {
+	l := cluster.NewLauncher(scratch, t.TempDir())
+	testkit.Must(t, errors.Join(l.Secure(cluster.Security{Rights: mode}), l.SetKeys(rights.NewKey())))
+	nodes, err := l.Start(t.Context(), 1, "autoCreateTopicEnable=false", "mappedFileSizeCommitLog=16MiB")
 	if nodes != nil {
 		t.Cleanup(func() { _ = nodes.Close() })
 	}
 	return newRigAt(t, func() (*cluster.Cluster, error) { return nodes, err }, "MIXED", func(c *Config) {
-		c.Rights.Mode, c.Rights.KeyFile, c.AutoCreateTopicEnable = authz.Enforce, nodes.KeyFile(), true
+		c.Rights.Mode, c.Rights.KeyFile, c.AutoCreateTopicEnable = mode, nodes.KeyFile(), true
+		c.AdminAPI, c.Classic.AllowAdmin = adminOn, true
 	})
 }
 
@@ -55,7 +60,7 @@ func (r *rig) awaitCommands(want ...string) {
 
 func TestOneRuleAllowsUnsignedRoutesAndNothingElse(t *testing.T) {
 	t.Parallel()
-	r := newLoneSecuredRig(t)
+	r := newLoneRig(t, authz.Enforce)
 	name, c, anonymous := r.name.GetName(), r.classic(), r.by(login{key: rights.Anonymous})
 	retries := fields{"topic": "%RETRY%" + name}
 	admin := r.may("Super")
@@ -111,7 +116,7 @@ func TestOneRuleAllowsUnsignedRoutesAndNothingElse(t *testing.T) {
 
 func TestADeniedRouteSuggestsNoRightToSend(t *testing.T) {
 	t.Parallel()
-	user := newLoneSecuredRig(t).may()
+	user := newLoneRig(t, authz.Enforce).may()
 	user.classic().call(16, 105, nil, "")
 	user.expect(v2.Code_FORBIDDEN)(user.queryRoute())
 	user.awaitCommands(user.named("tandemctl rights grant " + user.account.key + " --action List --resource Topic:$"))

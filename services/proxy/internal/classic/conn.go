@@ -44,6 +44,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 	}
 	c := &conn{Conn: s.env.NewConn(nc, s.env.Brokers.ByName(port.BrokerName)), server: s}
 	c.Owner, c.OnVIPPort, c.Authenticator = c, port.VIP, s.env.Core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
+	c.ClientAddr = s.env.Core.Gate.ClientAddr(nc.RemoteAddr())
 	c.reader = c.NewReader()
 	c.routes = s.nameServer.NewConn(c.Conn)
 	c.client = s.clients.NewConn(c.Conn)
@@ -192,10 +193,13 @@ func (s *Server) handle(r *requests.Request, serve handler) (wire.Answer, error)
 	}
 	ctx, cancel := requests.NewContext()
 	defer cancel()
+	if !k.IsFromProducer { // A producer creates topics only by its sends.
+		ctx = r.WithClient(ctx)
+	}
 	if !k.IsAdminChange {
 		return serve(ctx, r)
 	}
-	ctx, span := r.StartAdminChangeSpan(ctx)
+	ctx, span := r.StartAdminChangeSpan(s.env.Core.Gate.OnBehalfOfClient(ctx))
 	a, err := serve(ctx, r)
 	requests.EndSpan(span, a, err)
 	r.Audit(err)

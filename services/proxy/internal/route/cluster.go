@@ -27,6 +27,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
 	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/proxy/internal/access"
 )
 
 // avoidAfterFailure is how long a broker group that has failed a send is avoided, if another one can serve.
@@ -52,6 +53,8 @@ type Options struct {
 	NewTopicQueueCount                 int32
 	// Network makes the connections of this process.
 	Network *network.Network
+	// Gate names the client for whom a topic or a consumer group is created. It may be nil.
+	Gate *access.Gate
 
 	Log    *slog.Logger
 	Tracer trace.TracerProvider

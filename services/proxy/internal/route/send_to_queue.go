@@ -64,6 +64,7 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 	if !isRetryOrDLQ(name) {
 		topic.Attributes = map[string]string{typeAttribute: Mixed}
 	}
+	ctx = b.cluster.opts.Gate.OnBehalfOfClient(ctx)
 	if _, err := b.configSync.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
 		return err
 	}

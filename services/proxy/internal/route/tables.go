@@ -135,7 +135,7 @@ func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f required
 			}
 			// It goes on if the client gives up, as no later call would complete it.
 			if _, err := b.configSync.Topics().CreateForClient(
-				context.WithoutCancel(ctx), topic,
+				c.opts.Gate.OnBehalfOfClient(context.WithoutCancel(ctx)), topic,
 			); !createdOrExists(err) {
 				return err
 			}
@@ -384,6 +384,7 @@ func (c *Cluster) ensureGroupAt(
 			return nil, nil
 		}
 	}
+	ctx = c.opts.Gate.OnBehalfOfClient(ctx)
 	_, err = b.configSync.Groups().CreateForClient(ctx, g)
 	if e := errdefs.As(err); isCopy && e != nil && e.Class == errdefs.InvalidArgument {
 		_, err = b.configSync.Groups().CreateForClient(ctx, withoutInvalidSettings(g, e.Field))

@@ -162,15 +162,17 @@ func (c *Conn) Heartbeat(_ context.Context, r *requests.Request) (wire.Answer, e
 		c.leaveAtOtherProxies(r.Caller, data.ClientID, group)
 	}
 	if len(joined) > 0 {
-		c.TryRunInBackground(func() { c.createGroups(joined, members) })
+		who := r.Caller
+		c.TryRunInBackground(func() { c.createGroups(who, joined, members) })
 	}
 	return wire.Answer{}, nil
 }
 
 // createGroups creates consumer groups and their retry topics, because tools find groups by those topics.
-func (c *Conn) createGroups(groups []string, members map[string]*Member) {
+func (c *Conn) createGroups(who access.Caller, groups []string, members map[string]*Member) {
 	ctx, cancel := requests.NewContext()
 	defer cancel()
+	ctx = access.WithClient(ctx, who, c.ClientAddr)
 	route.DoAll(c.service.brokers, func(b *brokers.Broker) error {
 		for _, name := range groups {
 			if !b.LacksConfigLeader() && name != wire.ToolsGroup && ctx.Err() == nil {

@@ -297,6 +297,7 @@ func (p *pull) awaitQuota(until time.Time) bool {
 }
 
 func (s *Service) checkPullAllowed(ctx context.Context, p *pull) error {
+	ctx = p.request.WithClient(ctx)
 	b, name := p.broker, p.group
 	if name != wire.ToolsGroup {
 		group, err := s.env.Core.EnsureClassicGroupAt(ctx, b.Broker, name, p.topic)

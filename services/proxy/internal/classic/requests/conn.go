@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -35,6 +36,8 @@ type Conn struct {
 	OnVIPPort    bool            // says that the client has connected to a VIP port
 	// Authenticator finds the account of each request.
 	Authenticator *access.Authenticator
+	// ClientAddr is the client's address for the audit log. Unlike RemoteAddr, the client cannot choose it.
+	ClientAddr netip.AddrPort
 	// Owner leads the server from a request to the state that its subjects keep for the connection.
 	Owner any
 }

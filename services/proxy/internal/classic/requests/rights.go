@@ -165,6 +165,11 @@ func (r *Request) AuthorizeStoredTopic(anyOf rights.Action, topic string, offset
 	return r.Caller.CheckFound(anyOf, on, "the topic of the message at offset "+wire.Itoa(offset))
 }
 
+// WithClient returns a context with which the nodes' audit logs name the client for what is created automatically.
+func (r *Request) WithClient(ctx context.Context) context.Context {
+	return access.WithClient(ctx, r.Caller, r.Conn.ClientAddr)
+}
+
 // Audit writes a request that changes something to the audit log.
 func (r *Request) Audit(err error) { r.Caller.AuditCall(strings.Join(r.AuditedResources, " "), err) }
 

@@ -108,7 +108,7 @@ func (x *pendingSend) storeClientRetry() (*client.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return x.conn.storeRetry(x.ctx, b, &x.batch, group, m, func(limit int64) bool {
+	return x.conn.storeRetry(x.WithClient(x.ctx), b, &x.batch, group, m, func(limit int64) bool {
 		return int64(m.GetReconsumeTimes()) > limit || failed && s.opts.HasQueueLocks(group)
 	}, x.maxAttempts)
 }

@@ -191,7 +191,7 @@ func (x *pendingSend) findDestination() error {
 		return err
 	}
 	name := x.messages[0].Topic
-	x.topicRoute, x.queueID, x.chosenBrokerErr = s.resolveSendQueue(x.ctx, x.Caller, x.broker, name,
+	x.topicRoute, x.queueID, x.chosenBrokerErr = s.resolveSendQueue(x.ctx, &x.Request, x.broker, name,
 		x.queueID, x.autoCreateQueueCount)
 	if x.chosenBrokerErr == nil || x.OneWay() || x.MayBeOneWay() && requests.IsOutage(x.chosenBrokerErr) {
 		return x.routeToHome()

@@ -6,15 +6,15 @@ import (
 	"errors"
 	"math/rand/v2"
 
-	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // resolveSendQueue returns the topic and the queue of a send. The topic is also returned with a refusal.
 func (s *Service) resolveSendQueue(
-	ctx context.Context, who access.Caller, b *brokers.Broker, topic string, queueID int32, queues int64,
+	ctx context.Context, r *requests.Request, b *brokers.Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
 	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueueCount(data) }
 	t, data, err := b.QueueData(ctx, topic, fits)
@@ -22,7 +22,8 @@ func (s *Service) resolveSendQueue(
 		err = s.env.Core.ErrorForCreator(ctx, t, err)
 	}
 	if errors.Is(err, route.ErrNoTopic) && (s.opts.AutoCreateTopics || topic == b.Name) {
-		if err = who.AutoCreateTopic(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
+		create := func() error { return s.createTopic(r.WithClient(ctx), b, t, topic, queues) }
+		if err = r.Caller.AutoCreateTopic(topic, create); err == nil {
 			t, data, err = b.QueueData(ctx, topic, fits)
 		}
 	}
