@@ -48,6 +48,7 @@ type Core struct {
 	renewals               renewals
 	unordered              Generations[Subscription, bool] // the subscriptions of which warnOfLostOrder has warned
 	liteGroups             Generations[Subscription, bool] // whether the group was lite at its last receive
+	dismissedAt            Generations[memberKey, time.Time]
 	rotations              Generations[consumerKey, *rotation]
 	durations              metric.Float64Histogram
 	series                 sync.Map // Outcome -> *series

@@ -76,12 +76,13 @@ type receive struct {
 	terms   Terms
 	request coordinator.Request
 	topic   route.Topic
+	began   time.Time
 }
 
 // Receive waits for messages: for a push consumer at the named broker group, and otherwise at all broker groups, which
 // take turns. When the wait is over it returns ErrNoMessage.
 func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time.Duration) (_ Batch, err error) {
-	r := &receive{c: c, terms: terms, request: terms.request()}
+	r := &receive{c: c, terms: terms, request: terms.request(), began: time.Now()}
 	if err = terms.Filter.applyTo(&r.request); err == nil {
 		r.topic, err = c.Readable(ctx, terms.Topic)
 	}
@@ -102,7 +103,9 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	}
 	brokers = r.sources(named) // without those that have just failed
 	end = beforeDeadline(ctx, end)
-	if time.Until(end) <= 0 {
+	if r.isDismissed() {
+		return Batch{}, ErrNoMessage
+	} else if time.Until(end) <= 0 {
 		return r.at(ctx, brokers[0], 0) // says why there is nothing
 	}
 	return c.waits.atAll(ctx, r, brokers, end)

@@ -62,8 +62,18 @@ func (r *Receiver) Done() {
 	r.c.receives.Add(-1)
 }
 
-// Dismiss ends the parked receives of a member that leaves its group. They would otherwise join it again.
-func (c *Core) Dismiss(group, clientID string) { c.lines.dismiss(group, clientID) }
+// Dismiss keeps the open receives of a member that leaves its group from asking again, by which they would join it.
+func (c *Core) Dismiss(group, clientID string) {
+	c.dismissedAt.Put(memberKey{group, clientID}, time.Now())
+	c.lines.dismiss(group, clientID)
+}
+
+type memberKey struct{ group, client string }
+
+// isDismissed reports whether the member has left its group since the receive began.
+func (r *receive) isDismissed() bool {
+	return r.c.dismissedAt.Get(memberKey{r.terms.Group, r.terms.ClientID}).After(r.began)
+}
 
 // Resumed reports whether the receive has been parked.
 func (r *Receiver) Resumed() bool { return !r.until.IsZero() }

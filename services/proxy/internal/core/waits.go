@@ -82,6 +82,9 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 		}
 		select {
 		case <-rejoin:
+			if r.isDismissed() {
+				return Batch{}, ErrNoMessage
+			}
 			for _, s := range r.topic.QueueDatas {
 				if b := s.Broker; open[b] == nil && b.CanServeReceives() && !slices.Contains(refusing, b) {
 					open[b] = ws.listen(ctx, r, b, end, to)
@@ -91,6 +94,8 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 			b := got.wait.key.broker
 			delete(open, b)
 			switch {
+			case got.err != nil && r.isDismissed():
+				return Batch{}, ErrNoMessage
 			case errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0: // it was an earlier receive's
 				open[b] = ws.listen(ctx, r, b, end, to)
 			case got.err == nil || len(open) == 0:
