@@ -11,8 +11,8 @@
 //   - Separate services (deploy/docs/guides/install-services.md): `install-services`, `add-services`,
 //     `remove-services`.
 //   - Upgrade (deploy/docs/UPGRADE.md), from 0.9.0: `upgrade`, `upgrade-pair`, `upgrade-services`, `upgrade-ledger`;
-//     `upgrade-open-standby` begins with a standby that lists itself, and `upgrade-old-settings` also with local routes.
-//     These clusters begin open, and get the cluster key in two rounds of restarts.
+//     `upgrade-open-standby` begins with a standby that lists itself, and `upgrade-old-settings` also with local
+//     routes. These clusters begin open, and get the cluster key in two rounds of restarts.
 //   - The same page, back to 0.9.0: `roll-back-pair`, `roll-back-ledger`; `roll-back` and `roll-back-crash`, each also
 //     with `-services`.
 //   - Change nodes (deploy/docs/guides/change-cluster.md): `add-node`, `remove-node`, `replace-node`.

@@ -132,7 +132,7 @@ func pairProcedures() []procedure {
 	return []procedure{
 		{name: "install-pair", sendsMayFail: masterCrashes, task: []section{install, drill}},
 		upgradeOfOpen("upgrade-pair", install, "Upgrade brokers", "Upgrade a witness"),
-		rollBackOf("roll-back-pair", install, "Upgrade brokers", "Upgrade a witness"),
+		rollBackPair(install),
 	}
 }
 

@@ -16,8 +16,6 @@ import (
 // This file has the procedures that take what this release has installed and written back to the last release.
 
 const (
-	adaptSettings = "Adapt the settings to 0.9.0"
-
 	groupsFile = "/var/lib/tandem/config/subscriptionGroup.json"
 	// abandonedGroups fill several MiB of groupsFile, so that a node rewrites it only about twice a minute.
 	abandonedGroups = 6000
@@ -35,10 +33,20 @@ func rollBackOf(name string, install section, headings ...string) procedure {
 	return procedure{
 		name: name, to: lastRelease, setup: []section{install},
 		task: []section{
-			newSection(upgradePage, hasBackup("before-rollback.tar"), "Roll back", adaptSettings),
+			newSection(upgradePage, hasBackup("before-rollback.tar"), "Roll back"),
 			newSection(upgradePage, install.reached, headings...),
 		},
 	}
+}
+
+// adaptSettings is needed without ACLs. The clusters that have them already allow plain text.
+func adaptSettings() section { return newSection(upgradePage, inTurn(), "Adapt the settings to 0.9.0") }
+
+// rollBackPair takes a pair back that has no ACLs.
+func rollBackPair(install section) procedure {
+	back := rollBackOf("roll-back-pair", install, "Upgrade brokers", "Upgrade a witness")
+	back.task = slices.Insert(back.task, 1, adaptSettings())
+	return back
 }
 
 // rollBack goes back node by node. This release has changed its master under load before.
@@ -65,7 +73,7 @@ func (p protection) rollBackAfterCrash() procedure {
 func rollBackLedger(install section) procedure {
 	crash := func(_ context.Context, s *site) { s.host("node0").crash() }
 	return procedure{name: "roll-back-ledger", isLedger: true, to: lastRelease, setup: []section{install}, task: []section{
-		newSection(upgradePage, inTurn(), adaptSettings),
+		adaptSettings(),
 		newSection(upgradePage, install.reached, "Upgrade a ledger").beforeCommand("bin/ledger", crash),
 	}}
 }
