@@ -319,7 +319,7 @@ func TestBadClassicRequestsChangeNothing(t *testing.T) {
 		{14, 310, with(c.sendFields(), "e", "4"), "x", "no write queue 4"},
 		{16, 310, with(c.sendFields(), "b", "SCHEDULE_TOPIC_XXXX"), "x", "system topic"},
 		{17, 310, with(c.sendFields(), "b", "missing"), "x", "topic create"},
-		{1, 11, with(pullFields(0, 0), "maxMsgNums", "0"), "", "maxMsgNums"},
+		{1, 11, with(pullFields(0, 0), "maxMsgNums", "-1"), "", "maxMsgNums"},
 		{16, 11, with(pullFields(0, 0), "queueId", "4"), "", "no read queue 4"},
 		{1, 14, fields{"queueId": ""}, "", "queueId"},
 		{1, 34, nil, `{"clientID":`, "JSON"},

@@ -123,3 +123,13 @@ func TestADeniedRouteSuggestsNoRightToSend(t *testing.T) {
 	user.grant(sub)
 	user.awaitCommands()
 }
+
+// The Go client's pull consumer sends such pulls, unless its application sets a size.
+func TestAPullForZeroMessagesGetsOne(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic()
+	c.put("x")
+	if got := c.records(c.call(0, 11, with(pullFields(0, long), "maxMsgNums", "0"), "")); len(got) != 1 {
+		t.Errorf("got %d messages", len(got))
+	}
+}

@@ -103,7 +103,8 @@ func (c *Conn) parsePull(r *requests.Request) *pull {
 	flags := r.Int32Field("sysFlag")
 	p.askedOffset, p.subVersion = r.IntField("queueOffset", -1, math.MaxInt64), r.IntFieldOr("subVersion", 0)
 	p.nextOffset = max(p.askedOffset, 0)
-	p.maxMessages = min(int32(r.IntField("maxMsgNums", 1, math.MaxInt32)), c.service.opts.MaxPullMessages)
+	// By default, the Go client's pull consumer asks for 0 messages. It gets one at a time.
+	p.maxMessages = min(max(int32(r.IntField("maxMsgNums", 0, math.MaxInt32)), 1), c.service.opts.MaxPullMessages)
 	p.maxBytes = c.service.opts.MaxPullBytes
 	if asked := r.IntFieldOr("maxMsgBytes", 0); asked > 0 {
 		p.maxBytes = int32(min(asked, int64(p.maxBytes)))
