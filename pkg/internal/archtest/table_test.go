@@ -293,7 +293,7 @@ func table() map[string]string {
 		"deploy/e2e/internal/waiting":            "client internal/judge",
 		"deploy/e2e/adminapi":                    "",
 		"deploy/e2e/pages":                       "",
-		"deploy/e2e/pauses":                      "backoff spawn clients rig/cluster rig/rocketmq rig internal/judge rig/machines internal/must internal/steady",
+		"deploy/e2e/pauses":                      "backoff rights spawn clients rig/cluster rig/rocketmq rig internal/judge rig/machines internal/must internal/steady",
 		"deploy/e2e/traces":                      "",
 		"deploy/e2e/backup":                      "",
 		"deploy/e2e/ledgerfaults/kvserver":       "pkg",

@@ -65,7 +65,7 @@ func TestReleasedFolder(t *testing.T) {
 	t.Parallel()
 	release.Each(t, 3, func(t *testing.T, from release.Release) {
 		r := unpackReleased(t, from)
-		r.startOn("data")
+		r.startOn("data", "-set", "telemetry.hideNames=false")
 		r.hasMessagesAndTables()
 		r.hasAccounts(parts)
 		at := netip.MustParseAddrPort(r.addr)

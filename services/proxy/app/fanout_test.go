@@ -22,6 +22,8 @@ func TestEachGroupThatAMessageWakesGetsItAndIsCounted(t *testing.T) {
 		if len(got) != 1 || string(got[0].Body) != "x" || property(got[0], "a") != "b" {
 			t.Fatalf("%s has got %v", name(i), got)
 		}
+		// The proxy reports later what it has served from records that the storage has pushed.
+		r.must(r.broker.Await(r.ctx(), "the count of "+name(i), func() bool { return r.readAt(0, name(i)) > 0 }))
 		if n := r.readAt(0, name(i)); n != 1 {
 			t.Errorf("%d messages are counted for %s", n, name(i))
 		}

@@ -19,14 +19,15 @@ func TestLedgerStatusReportsProblemsWithRights(t *testing.T) {
 		code          int
 		shown         string
 	}{
-		{off, off, exitOK, ""},
+		{&guard{Mode: "protected"}, &guard{Mode: "protected"}, exitOK, ""},
+		{off, off, exitOK, "rights.mode is off in "},
 		{sound, sound, exitOK, ""},
 		{&guard{Mode: "enforce", Problem: noSource}, sound, exitFailed, "! " + g.Nodes[0].Addr() + ": " + noSource},
 		{&guard{Mode: "enforce"}, sound, exitFailed, "has not loaded the accounts"},
 		{&guard{Mode: "enforce", Loaded: true, UnreadableAccounts: 1}, sound, exitFailed, "no key opens"},
-		{off, sound, exitFailed, "rights are off here"},
+		{off, sound, exitFailed, "ACLs are off here"},
 		{&guard{Mode: "audit", Problem: noSource}, off, exitOK, "note: " + g.Nodes[0].Addr()},
-		{&guard{Mode: "audit", Loaded: true}, sound, exitOK, "serves every caller"},
+		{&guard{Mode: "audit", Loaded: true}, sound, exitOK, "serves callers without rights"},
 	} {
 		g.OnStatus(func(n *clienttest.LedgerNode, s *ledgerv1.StatusResponse) {
 			if s.Rights = tc.others; n == g.Nodes[0] {

@@ -208,7 +208,7 @@ func TestAnEmptyNameListsAllAccounts(t *testing.T) {
 	var out strings.Builder
 	a := &app{out: &out, errOut: &out, env: func(string) string { return "" }}
 	code := a.run(t.Context(), []string{"rights", "list", "", "--addr", startRightsNode(t).addr})
-	if code != exitOK || !strings.Contains(out.String(), "Topic:t") {
+	if code != exitOK || !strings.Contains(out.String(), "Topic:granted") {
 		t.Errorf("it exits with %d, and prints %s", code, &out)
 	}
 }
