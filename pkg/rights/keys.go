@@ -42,7 +42,7 @@ func NewSecret() string { return rand.Text() }
 // ParseKeys reads a key file: a key of 32 bytes on each line, in hex or base64. It skips empty lines and those that
 // begin with "#". Its errors quote nothing from the file.
 func ParseKeys(file []byte) (*Keys, error) {
-	const remedy = "make a key with tandemctl rights keygen"
+	const remedy = "copy the cluster's key there; for a new cluster, make one with tandemctl rights keygen"
 	text, err := textfile.Decode(file)
 	if err != nil {
 		return nil, errdefs.Invalid("rights.keyFile", "cannot be read").Wrap(err)

@@ -244,6 +244,11 @@ func (c *Cluster) askOthers(
 	for _, b := range status.Brokers {
 		note("storage", b.Name, b.standbys()...)
 	}
+	for _, b := range status.Brokers {
+		if b.Witness != nil {
+			note("witness", "", b.Witness.GetAddress())
+		}
+	}
 	for _, p := range status.Proxies {
 		note("proxy", "", p.Address)
 	}

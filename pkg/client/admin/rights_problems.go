@@ -44,11 +44,12 @@ func (s *RightsStatus) examine() {
 	}
 	for _, p := range s.Processes {
 		switch st := p.GetStatus(); {
-		case st == nil || !on:
-		case !config.HasACLs(st):
+		case st == nil:
+		case on && !config.HasACLs(st):
 			s.fault("RIGHTS_OFF", p, "ACLs are off here, and on elsewhere", "set rights.mode and rights.keyFile")
 		case st.GetProblem() != "":
 			s.fault("RIGHTS_OUT_OF_DATE", p, st.GetProblem(), "")
+		case !on:
 		case !st.GetLoaded():
 			s.fault("RIGHTS_NOT_LOADED",
 				p, "it has not loaded the accounts", "start all config sync nodes of the home, with rights on")
@@ -59,6 +60,7 @@ func (s *RightsStatus) examine() {
 		}
 	}
 	s.examineModes()
+	s.noteDifferentKeys()
 	if !on {
 		s.noteOpenProcesses()
 	}
@@ -73,6 +75,22 @@ func (s *RightsStatus) examine() {
 	if len(ids) > 1 {
 		s.fault("RIGHTS_OTHER_ID", nil, "the processes have accounts of different origins: "+strings.Join(ids, ", "),
 			"stop those that have the wrong ones, and remove their files tandem/rights and config/tandem/rights")
+	}
+}
+
+// noteDifferentKeys adds a note while the processes list different cluster keys, as they do within a step of a rotation.
+func (s *RightsStatus) noteDifferentKeys() {
+	var lists, holders []string
+	for _, p := range s.Processes {
+		if keys := strings.Join(p.GetStatus().GetKeyIds(), ","); keys != "" && !slices.Contains(lists, keys) {
+			lists, holders = append(lists, keys), append(holders, p.GetAddress()+" has "+keys)
+		}
+	}
+	if len(lists) > 1 {
+		s.Problems = append(s.Problems, Problem{
+			Code: "RIGHTS_KEYS_DIFFER", Notice: true, Reason: "the cluster keys differ: " + joinAnd(holders),
+			Remedy: "give all machines the same rights.keyFile before the next step of a rotation",
+		})
 	}
 }
 

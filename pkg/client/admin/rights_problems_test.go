@@ -40,6 +40,10 @@ func TestStatusJudgesRightsAsRightsStatusDoes(t *testing.T) {
 	witness := &configsyncv1.ProcessRights{
 		Service: "storage", Address: "w:1", Status: &authzv1.GuardStatus{Mode: modeEnforce, Loaded: true, UnreadableAccounts: 1},
 	}
+	rotating, unusable := withModes("protected protected protected"), withModes("protected protected protected")
+	rotating.Brokers[0].Storages[0].Status.Rights.KeyIds = []string{"old"}
+	rotating.Brokers[0].ConfigSyncs[0].Status.Rights.KeyIds = []string{"old", "new"}
+	unusable.Brokers[0].Storages[0].Status.Rights.Problem = "rights.keyFile: cannot be read"
 	for name, c := range map[string]struct {
 		status  *Status
 		want    string
@@ -51,6 +55,8 @@ func TestStatusJudgesRightsAsRightsStatusDoes(t *testing.T) {
 		"a proxy without ACLs":      {withModes("enforce enforce protected"), "RIGHTS_OFF p:1", false},
 		"on the way to audit":       {withModes("audit audit off"), "RIGHTS_OFF p:1", true},
 		"on the way to enforce":     {withModes("audit enforce enforce"), "RIGHTS_NOT_ENFORCED s:1", true},
+		"keys that differ":          {rotating, "RIGHTS_KEYS_DIFFER ", true},
+		"a lost key file":           {unusable, "RIGHTS_OUT_OF_DATE s:1", true},
 		"enforced":                  {withModes("enforce enforce enforce"), "", true},
 		"an open proxy":             {withModes("enforce enforce off"), "RIGHTS_OFF p:1", false},
 		"a proxy that audits":       {withModes("enforce enforce audit"), "RIGHTS_NOT_ENFORCED p:1", false},

@@ -2,6 +2,7 @@ package authz
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -130,9 +131,10 @@ func (c *Caller) find() *found {
 	return f
 }
 
-// enforced reports whether a denial refuses the call. In mode audit, a far caller needs credentials to be spared.
+// enforced reports whether a denial refuses the call. The mode audit spares no caller that the mode protected refuses.
 func (c *Caller) enforced() bool {
-	return c.g.enforces || c.strict || c.far && (c.Identity() == nil || c.Name() == rights.Anonymous)
+	return c.g.enforces || c.strict || c.far && (c.Identity() == nil || c.Name() == rights.Anonymous) ||
+		errors.Is(c.find().err, rights.ErrWrongKey)
 }
 
 // Identity returns the caller as the present document knows it; nil if it does not, or where rights are off.

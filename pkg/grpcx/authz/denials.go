@@ -86,7 +86,7 @@ func (c *Caller) deny(f *found, why cause, d rights.Decision) error {
 			return c.unsignedRouteError(f, d)
 		}
 		switch {
-		case c.level == nodeOnly && c.g.On() && errors.Is(f.err, rights.ErrNoCredentials): // a slave shows it in its status
+		case c.level == nodeOnly && c.g.On() && errors.Is(f.err, rights.ErrNoCredentials): // A slave's status shows it.
 			return rights.ErrNoCredentials.WithRemedy("give every process the same rights.keyFile")
 		case f.id == nil:
 			return explainToken(c.token, f.err)

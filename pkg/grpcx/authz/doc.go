@@ -10,7 +10,8 @@
 // nil, which allows everything.
 //
 // The default mode, Protected, has no accounts, but only the two built-in rules of protected.go. They hold in mode
-// audit too, where any other denial is counted and logged, and the call is served. Without a document only nodes and root pass.
+// audit too, where any other denial is counted and logged, and the call is served.
+// Without a document only nodes and root pass.
 // A new document ends the streams that have lost their account, their secret or a right. Streams of nodes last until
 // one side ends them.
 //

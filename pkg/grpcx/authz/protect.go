@@ -239,12 +239,6 @@ func (m *method) resources(req any) string {
 	return strings.Join(all, " ")
 }
 
-// isByNode reports whether a call shows the key of a node. Its stream ends with that key, even if the method is open to
-// all, because the request may have asked for more: see Guard.CheckNode.
-func (m *method) isByNode(ctx context.Context) bool {
-	return m.g.Mode() != Off && m.g.Keys() != nil && m.caller(ctx).Identity() == rights.Node
-}
-
 func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 	if !m.g.On() && m.Strict {
 		return func(any, grpc.ServerStream) error { return ErrOff }
@@ -254,7 +248,7 @@ func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 		unchecked = m.onlyAuditStream(desc.Handler)
 	}
 	return func(srv any, ss grpc.ServerStream) error {
-		if !m.needsCaller(ss.Context()) && !m.isByNode(ss.Context()) {
+		if !m.needsCaller(ss.Context()) {
 			return unchecked(srv, ss)
 		}
 		c := m.caller(ss.Context())

@@ -9,9 +9,11 @@ import (
 	"os"
 	"strings"
 
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/rights"
 )
@@ -29,7 +31,7 @@ var (
 		"without credentials, only private addresses and the server's subnets are served").
 		WithRemedy("add the caller's network to the server's rights.openTo, or turn on ACLs")
 	errKeyNeeded = rights.ErrNoCredentials.WithMsg("this call needs the cluster key").
-			WithRemedy("run tandemctl on a node as root, or give it --key-file; a server needs the key in rights.keyFile")
+			WithRemedy("run tandemctl on a node as root, or give it --key-file; a server needs rights.keyFile")
 	errOwnMachineOnly = rights.ErrNoCredentials.
 				WithMsg("the server has no cluster key, so it accepts this call only from its own machine").
 				WithRemedy("make the call there, or give the server a key: " + makeKey)
@@ -76,7 +78,15 @@ func (m *method) isReserved() bool {
 
 // needsCaller reports whether a call must be checked.
 func (m *method) needsCaller(ctx context.Context) bool {
-	return m.reserved || m.g.On() || m.g.Mode() == Protected && m.g.originOfCall(ctx).Far
+	return m.reserved || m.g.On() || m.g.Mode() == Protected && (m.g.isShownAKey(ctx) || m.g.originOfCall(ctx).Far)
+}
+
+// isShownAKey reports whether a call claims to have the cluster key. Even an open method checks that: a process with a
+// wrong key must not seem to work, and a stream ends with the key that has opened it.
+func (g *Guard) isShownAKey(ctx context.Context) bool {
+	header := metadata.ValueFromIncomingContext(ctx, grpcx.AuthorizationHeader)
+	return g.Keys() != nil && len(header) == 1 && (strings.HasPrefix(header[0], grpcx.BearerPrefix+rights.NodeName) ||
+		strings.HasPrefix(header[0], grpcx.BearerPrefix+rights.RootName))
 }
 
 // CheckNode passes only a process of the cluster, in every mode but Off. It is for a request that asks for more than

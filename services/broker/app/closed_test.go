@@ -2,6 +2,7 @@ package app
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -25,6 +26,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
+	proxy "github.com/tandemlog/tandem/services/proxy/app"
 )
 
 // TestDefaultsAreClosedToStrangers tries each gRPC method, each classic request and both raw TCP protocols without
@@ -155,6 +157,28 @@ func TestTheKeyOpensWhatIsClosed(t *testing.T) {
 		if _, err := admin.FlushNow(t.Context(), &storagev1.FlushNowRequest{}); (err == nil) != (want == nil) {
 			t.Errorf("a flush: %v, want %v", err, want)
 		}
+	}
+}
+
+func TestAProxyThatTheNodesRefuseIsNotReady(t *testing.T) {
+	t.Parallel()
+	nodes := serveTo(t, rightstest.Strangers()["local relay"])
+	reasons := map[string]string{"": "needs the cluster key", rightstest.New(t).KeyFile: rights.ErrWrongKey.Msg}
+	for keyFile, want := range reasons {
+		c := proxy.Spec("").NewConfig()
+		c.Listen, c.Telemetry.DebugListen, c.Telemetry.LogWriter = servicetest.FreeAddr(t), "127.0.0.1:0", io.Discard
+		c.Storages, c.ConfigSyncs = []string{nodes.Storage.Listen}, []string{nodes.ConfigSync.Listen}
+		c.Rights.KeyFile = keyFile
+		testkit.Must(t, c.Validate())
+		var env *service.Env
+		running := need(servicetest.Serve("proxy", c.Common, func(e *service.Env) ([]service.Actor, error) {
+			env = e
+			return proxy.Spec("").Build(t.Context(), c, e)
+		}))(t)
+		testkit.Eventually(t, "the refusal as the reason", func() bool {
+			return strings.Contains(fmt.Sprint(env.Ready(t.Context())), want)
+		})
+		testkit.Must(t, running.Stop())
 	}
 }
 

@@ -144,7 +144,11 @@ func TestAUselessWitnessIsNamed(t *testing.T) {
 	witness.start()
 	says(m, "WRONG_CLUSTER", "it has brokerClusterName other")
 	witness.halt()
-	witness.cfg.BrokerClusterName = m.cfg.BrokerClusterName
+	witness.cfg.BrokerClusterName, witness.cfg.Rights.KeyFile = m.cfg.BrokerClusterName, rightstest.New(t).KeyFile
+	witness.start()
+	says(m, "WITNESS_REFUSES_KEY", "rights.keyFile")
+	witness.halt()
+	witness.cfg.Rights.KeyFile = ""
 	witness.start()
 	m.awaitGroupReason("")
 	disk.SetQuota(disk.Used())

@@ -25,7 +25,7 @@ const (
 // GuardStatus says by which accounts a process decides.
 type GuardStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// rights.mode: off, audit or enforce.
+	// rights.mode: off, protected, audit or enforce.
 	Mode string `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`
 	// The process has a document. Until then it knows only nodes and root.
 	Loaded bool `protobuf:"varint,2,opt,name=loaded,proto3" json:"loaded,omitempty"`

@@ -32,7 +32,7 @@ type GuardServiceClient interface {
 	// Status reports the mode and the version of the accounts.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
 	// ListDenials returns the last 1,024 kinds of denials, the latest first. FAILED_PRECONDITION with RIGHTS_OFF where
-	// rights.mode is off.
+	// ACLs are off.
 	ListDenials(ctx context.Context, in *ListDenialsRequest, opts ...grpc.CallOption) (*ListDenialsResponse, error)
 }
 
@@ -73,7 +73,7 @@ type GuardServiceServer interface {
 	// Status reports the mode and the version of the accounts.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
 	// ListDenials returns the last 1,024 kinds of denials, the latest first. FAILED_PRECONDITION with RIGHTS_OFF where
-	// rights.mode is off.
+	// ACLs are off.
 	ListDenials(context.Context, *ListDenialsRequest) (*ListDenialsResponse, error)
 	mustEmbedUnimplementedGuardServiceServer()
 }

@@ -47,7 +47,8 @@ var (
 	//   strict                      enforced in mode audit too, and refused where rights are off
 	//   handler: TEXT               the handler checks what TEXT says; an answer without a check is withheld. It comes last.
 	//
-	// Calls that need Super, or only Create, Update or Delete, are written to the audit log.
+	// Calls that need Super, or only Create, Update or Delete, are written to the audit log. These and the calls of nodes
+	// are reserved: they need the cluster key in the mode protected, and their right in the mode audit too.
 	//
 	// optional string right = 51026;
 	E_Right = &file_tandem_authz_v1_right_proto_extTypes[0]

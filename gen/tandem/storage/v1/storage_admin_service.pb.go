@@ -1757,7 +1757,7 @@ type WitnessStatus struct {
 	// ha.witness.
 	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	// Why the witness is of no use now, and what to do: NO_WITNESS, WRONG_CLUSTER, WITNESS_TAKEN, WITNESS_DISK_FULL,
-	// WITNESS_CANNOT_SAVE or WITNESS_NEW. Empty: it responds, and has the record of this pair.
+	// WITNESS_CANNOT_SAVE, WITNESS_REFUSES_KEY or WITNESS_NEW. Empty: it responds, and has the record of this pair.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Remedy string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	// Ids of the nodes that have every confirmed message, by the last answer of the witness.

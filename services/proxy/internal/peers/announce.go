@@ -100,6 +100,23 @@ func (a *Announcer) CheckServing(ctx context.Context) error {
 	return a.CheckReady(ctx)
 }
 
+// CheckAccepted fails while most of the config sync nodes that answer refuse this proxy's credentials. Its polls need
+// none, so nothing else would show that before a send fails.
+func (a *Announcer) CheckAccepted() (refusal error) {
+	balance := 0
+	for _, r := range a.registries {
+		if s := r.state(); s.refusal != nil {
+			balance, refusal = balance-1, s.refusal
+		} else if s.lastAnswer != nil {
+			balance++
+		}
+	}
+	if balance >= 0 {
+		return nil
+	}
+	return refusal
+}
+
 // SharesRoutes reports whether the proxy gives shared routes.
 func (a *Announcer) SharesRoutes() bool { return a.effectiveRouteMode() == RoutesShared }
 
@@ -167,6 +184,7 @@ func (a *Announcer) keepReporting(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	var report *clusterv1.Proxy
+	var refusal error
 	stopBegun := a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
 	for pause := route.PollInterval / 16; ; pause = min(2*pause, route.HeartbeatInterval) {
@@ -176,6 +194,10 @@ func (a *Announcer) keepReporting(ctx context.Context) {
 			stopBegun, pause = nil, route.PollInterval/16
 		case <-ctx.Done():
 			return
+		}
+		before := refusal
+		if refusal = a.CheckAccepted(); refusal != nil && before == nil {
+			a.log.Warn("the nodes refuse this proxy, so it is not ready", slog.Any("error", refusal))
 		}
 		if now := a.OwnReport(); !proto.Equal(now, report) {
 			report = now

@@ -13,6 +13,7 @@ const (
 	ReasonNoWitness         = "NO_WITNESS"
 	ReasonWitnessNew        = "WITNESS_NEW"
 	ReasonWitnessTaken      = "WITNESS_TAKEN"
+	ReasonWitnessRefuses    = "WITNESS_REFUSES_KEY"
 	ReasonWitnessDiskFull   = "WITNESS_DISK_FULL"
 	ReasonWitnessCannotSave = "WITNESS_CANNOT_SAVE"
 )

@@ -41,6 +41,7 @@ var obstacleRemedies = map[string]string{
 	ReasonWitnessNew: "the witness is new or has lost its file, or the nodes name different ones: give both the same " +
 		"ha.witness, and have them in sync",
 	ReasonWitnessTaken:      "the witness serves another pair of this name: see the status of the other node",
+	ReasonWitnessRefuses:    "give the witness and both nodes the same cluster key in rights.keyFile",
 	ReasonWitnessDiskFull:   "free some space on the witness's disk",
 	ReasonWitnessCannotSave: "make the witness's data directory writable",
 	ReasonCannotSave:        "make tandem/ in the node's data directory writable; if it was removed, restart the node",
@@ -233,7 +234,8 @@ func rootObstacle(obstacles []string) string {
 	for _, reason := range []string{
 		"", ReasonConfigDiffers, ReasonDiskFull, ReasonDiskStalled, ReasonNotFollowing, ReasonNotAgreed,
 		ReasonNotComplete, ReasonNoQuorum, ReasonStopping, ReasonPriorityZero, ReasonOneCopy, ReasonNoWitness,
-		ReasonWrongCluster, ReasonWitnessTaken, ReasonWitnessDiskFull, ReasonWitnessCannotSave, ReasonWitnessNew,
+		ReasonWitnessRefuses, ReasonWrongCluster, ReasonWitnessTaken, ReasonWitnessDiskFull, ReasonWitnessCannotSave,
+		ReasonWitnessNew,
 	} {
 		if slices.Contains(obstacles, reason) {
 			return reason

@@ -94,7 +94,7 @@ func explainWitnessError(err error) (reason, remedy string) {
 	case e != nil && slices.Contains(refusals, e.Reason):
 		return e.Reason, e.Remedy
 	case errdefs.ClassOf(err) == errdefs.Unauthenticated, errdefs.ClassOf(err) == errdefs.PermissionDenied:
-		return epoch.ReasonNoWitness,
+		return epoch.ReasonWitnessRefuses,
 			"it does not accept this node: give both the same rights.keyFile (" + summarizeError(err) + ")"
 	case errdefs.ClassOf(err) == errdefs.Unimplemented:
 		return epoch.ReasonNoWitness, "it is no storage: correct ha.witness"
