@@ -2,10 +2,12 @@ package admin
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 // Layout is where the nodes of a cluster are.
@@ -24,6 +26,8 @@ type Layout struct {
 	mixed error    // ErrMixedClusters, or nil
 
 	silentProxies []string // the given addresses that are taken for proxies that do not run
+	// otherKeyProxies are the given addresses that are taken for proxies with another cluster key. No node knows those.
+	otherKeyProxies []string
 }
 
 // Nodes are the addresses of one broker group. The given ones come first, then the master's.
@@ -81,7 +85,7 @@ type placing struct {
 	reporters []string // the config sync nodes whose reports of proxies count
 	misplaced error
 
-	silentProxies []string
+	silentProxies, otherKeyProxies []string
 }
 
 func (s *survey) place() *placing {
@@ -352,6 +356,8 @@ func (p *placing) placeSilent() {
 			p.add(p.groups[knows], addr, p.groups[knows].kindOf(addr), true)
 		case p.names[addr] != "":
 			p.add(p.byName(p.names[addr]), addr, likely, true)
+		case errors.Is(p.failures[addr], rights.ErrWrongKey) && slices.ContainsFunc(p.given, p.isProxy):
+			p.otherKeyProxies = append(p.otherKeyProxies, addr)
 		case p.isSilentProxy(addr):
 			p.silentProxies = append(p.silentProxies, addr)
 		case misses >= 0:
@@ -382,7 +388,7 @@ func (g *placedGroup) misses(kind clusterv1.NodeKind) bool {
 
 func (p *placing) layout() Layout {
 	l := Layout{Clustered: p.clustered, Unplaced: p.unplaced, from: p.entries, mixed: p.mixed()}
-	l.silentProxies = p.silentProxies
+	l.silentProxies, l.otherKeyProxies = p.silentProxies, p.otherKeyProxies
 	for _, addr := range p.given {
 		if p.isProxy(addr) && addr != ownAddress {
 			l.Proxies = append(l.Proxies, addr)

@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/statusdelta"
 )
 
@@ -141,6 +142,9 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	s.Proxies = proxiesOf(append(reports, slices.Concat(reported...)...))
 	s.examineProxies()
 	s.examineSilentProxies(c.Layout().silentProxies)
+	for _, addr := range c.Layout().otherKeyProxies {
+		s.fault(rights.ErrWrongKey.Reason, "", addr, "the proxy has another cluster key", rights.ErrWrongKey.Remedy)
+	}
 	c.examineTables(ctx, s, brokers)
 	for i := range s.Brokers {
 		s.examineSettings(&s.Brokers[i], s.Brokers[i].ConfigSyncs, s.Proxies)

@@ -16,6 +16,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -56,8 +57,8 @@ func TestDefaultsAreClosedToStrangers(t *testing.T) {
 			}
 
 			// The storage would call that address, with its token.
-			admin := storagev1.NewStorageAdminServiceClient(servicetest.Dial(t, c.Storage.Listen))
-			watch := need(admin.WatchStatus(t.Context(), &storagev1.WatchStatusRequest{ConfigSyncAddress: "127.0.0.1:1"}))(t)
+			node := storagev1.NewStorageAdminServiceClient(servicetest.Dial(t, c.Storage.Listen))
+			watch := need(node.WatchStatus(t.Context(), &storagev1.WatchStatusRequest{ConfigSyncAddress: "127.0.0.1:1"}))(t)
 			if err := grpcx.FromStatus(errorOf(watch.Recv())); errdefs.ClassOf(err) != errdefs.Unauthenticated {
 				t.Errorf("a watch as config sync: %v", err)
 			}
@@ -150,11 +151,11 @@ func TestTheKeyOpensWhatIsClosed(t *testing.T) {
 		nil: authz.Root(keys), rights.ErrWrongKey: authz.Root(rightstest.New(t).Keys), authz.ErrAddress: rightstest.As("app"),
 	} {
 		conn := closing(t, need(grpcx.Dial("dns:///"+c.Storage.Listen, grpcx.ClientOptions{Credentials: as}))(t))
-		admin := storagev1.NewStorageAdminServiceClient(conn)
-		if _, err := admin.Status(t.Context(), &storagev1.StatusRequest{}); !errors.Is(err, want) {
+		node := storagev1.NewStorageAdminServiceClient(conn)
+		if _, err := node.Status(t.Context(), &storagev1.StatusRequest{}); !errors.Is(err, want) {
 			t.Errorf("the status: %v, want %v", err, want)
 		}
-		if _, err := admin.FlushNow(t.Context(), &storagev1.FlushNowRequest{}); (err == nil) != (want == nil) {
+		if _, err := node.FlushNow(t.Context(), &storagev1.FlushNowRequest{}); (err == nil) != (want == nil) {
 			t.Errorf("a flush: %v, want %v", err, want)
 		}
 	}
@@ -178,6 +179,14 @@ func TestAProxyThatTheNodesRefuseIsNotReady(t *testing.T) {
 		testkit.Eventually(t, "the refusal as the reason", func() bool {
 			return strings.Contains(fmt.Sprint(env.Ready(t.Context())), want)
 		})
+		if keyFile != "" {
+			keys := need(authz.ReadKeys(nodes.Rights.KeyFile))(t)
+			addresses := []string{onLoopback(nodes.Proxy.Listen), c.Listen}
+			cluster := closing(t, need(admin.Open(t.Context(), addresses, admin.Options{Credentials: authz.Root(keys)}))(t))
+			if s := cluster.Status(t.Context()); s.Healthy() || !strings.Contains(fmt.Sprint(s.Problems), "another cluster key") {
+				t.Errorf("the status has the problems %v", s.Problems)
+			}
+		}
 		testkit.Must(t, running.Stop())
 	}
 }
