@@ -33,6 +33,15 @@ func (m *Master) Expect(nodeID int64) {
 	}
 }
 
+// stopCounting ignores the further reports of a session. An expected slave keeps its last one, so that it still counts
+// in the answers to the puts that it has confirmed. The caller must hold m.mu.
+func (m *Master) stopCounting(s *session) {
+	if last := m.expected[s.Key]; last != nil {
+		m.acks.Report(last, s.Ack(), time.Now())
+	}
+	m.acks.Leave(&s.Member)
+}
+
 // stopExpecting ends an Expect, if there is one. The caller must hold m.mu.
 func (m *Master) stopExpecting(key acks.Key) {
 	if last := m.expected[key]; last != nil {

@@ -263,7 +263,7 @@ func (m *Master) drop(which func(*session) bool, grants func(*grant) bool) []*se
 	var ended []*session
 	for s := range m.sessions {
 		if which(s) {
-			m.acks.Leave(&s.Member)
+			m.stopCounting(s)
 			ended = append(ended, s)
 		}
 	}

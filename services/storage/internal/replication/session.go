@@ -84,7 +84,7 @@ func (m *Master) serve(s *session) {
 	// Stop counting the slave's reports and remove its session under the same lock. Otherwise the status could list the
 	// slave as in sync although its reports no longer count.
 	m.mu.Lock()
-	m.acks.Leave(&s.Member)
+	m.stopCounting(s)
 	delete(m.sessions, s)
 	m.keepOffline(s)
 	m.mu.Unlock()
