@@ -294,7 +294,8 @@ func oneGroupIsDown(s *stage, id string) {
 
 func fifoAndRetiring(s *stage) {
 	s.fill(0, "ordered", 2)
-	s.run("topic update ordered --queues 4", exitFailed, "2 that no group has read", "--force")
+	// The proxy may not have reconnected to the storages that have just returned.
+	s.until("topic update ordered --queues 4", exitFailed, "2 that no group has read", "--force")
 	s.run("offset commit -g pay -t ordered --queue 0 --offset 1 --broker broker-a", exitOK)
 	s.run("topic update ordered --queues 4 --broker broker-b", exitFailed, "1 for pay")
 	s.run("topic update ordered --perm r --broker broker-b", exitFailed, "1 for pay")
