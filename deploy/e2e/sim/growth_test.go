@@ -54,7 +54,8 @@ func inZones(t *testing.T, groups int, form world.Form, scene func(*stage, *mete
 // discover finds the cluster from a proxy's address, as tandemctl does.
 func (s *stage) discover(from *simnet.Host) *admin.Cluster {
 	entry := []string{s.world.Proxies[0].Address(world.ProxyPort)}
-	c, err := admin.Open(s.t.Context(), entry, admin.Options{Network: network.New(from.NewSockets())})
+	o := admin.Options{Network: network.New(from.NewSockets()), Credentials: s.access.Credentials}
+	c, err := admin.Open(s.t.Context(), entry, o)
 	s.check(err)
 	return c
 }
