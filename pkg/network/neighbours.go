@@ -28,7 +28,7 @@ func HostOf(address string) netip.Addr {
 // sharedRange is RFC 6598's, which Kubernetes clusters and overlay networks use as a private range.
 var sharedRange = netip.MustParsePrefix("100.64.0.0/10")
 
-// Neighbours tells the addresses around a machine from those of the internet. Its methods may be called concurrently.
+// Neighbours tells the addresses around a machine from public addresses. Its methods may be called concurrently.
 // The zero Addr stands for a connection without IP, which stays on the machine.
 type Neighbours struct {
 	// Interfaces returns the machine's addresses, as InterfaceAddresses does; nil: they are unknown.

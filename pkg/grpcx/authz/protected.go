@@ -130,7 +130,7 @@ func (s *Section) Neighbours(interfaces func() []netip.Prefix) *network.Neighbou
 }
 
 // CheckPeers refuses a process that lacks the key although one of its peers, which would not accept its calls, is on
-// another machine. Its own address and those of the peers are host:port, or empty.
+// another machine. The process's address and the peers' addresses are host:port, or empty.
 func (s *Section) CheckPeers(own string, peers ...string) error {
 	ownHost, _, _ := net.SplitHostPort(own)
 	hostName, _ := os.Hostname() // Without it, a peer of that name needs the key.

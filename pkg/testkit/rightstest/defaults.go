@@ -22,8 +22,8 @@ import (
 //go:embed defaults.txt
 var decisions string
 
-// Stranger is a caller without credentials, at a server with default settings.
-type Stranger struct {
+// Outsider is a caller without credentials, at a server with default settings.
+type Outsider struct {
 	// Address is where it calls from.
 	Address string
 	// HasKey says that the server has a cluster key.
@@ -32,9 +32,9 @@ type Stranger struct {
 	Far bool
 }
 
-// Strangers returns each kind of caller that must not administer, by a name for its test.
-func Strangers() map[string]Stranger {
-	return map[string]Stranger{
+// Outsiders returns each kind of caller that must not administer, by a name for its test.
+func Outsiders() map[string]Outsider {
+	return map[string]Outsider{
 		"neighbour":                    {Address: "10.255.0.9", HasKey: true},
 		"neighbour of a keyless node":  {Address: "10.255.0.9"},
 		"local relay":                  {Address: "127.0.0.1", HasKey: true},
@@ -44,11 +44,11 @@ func Strangers() map[string]Stranger {
 }
 
 // MayCall returns the decision of defaults.txt about a call. The test fails if there is none.
-func (s Stranger) MayCall(t *testing.T, call string) bool {
+func (o Outsider) MayCall(t *testing.T, call string) bool {
 	t.Helper()
 	for line := range strings.Lines(decisions) {
 		if decision, name, _ := strings.Cut(strings.TrimSpace(line), " "); name == call {
-			return decision == "public" || decision == "open" && !s.Far
+			return decision == "public" || decision == "open" && !o.Far
 		}
 	}
 	t.Errorf("defaults.txt has no decision about %s", call)
@@ -57,7 +57,7 @@ func (s Stranger) MayCall(t *testing.T, call string) bool {
 
 // Walk sends an empty request to each gRPC method of the test binary, and expects the decisions of defaults.txt from
 // those that the server has. It returns their names.
-func (s Stranger) Walk(t *testing.T, conn grpc.ClientConnInterface) (walked []string) {
+func (o Outsider) Walk(t *testing.T, conn grpc.ClientConnInterface) (walked []string) {
 	t.Helper()
 	var all []protoreflect.MethodDescriptor
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
@@ -74,7 +74,7 @@ func (s Stranger) Walk(t *testing.T, conn grpc.ClientConnInterface) (walked []st
 			continue
 		}
 		walked = append(walked, name)
-		allowed, patience := s.MayCall(t, name), testkit.Patience
+		allowed, patience := o.MayCall(t, name), testkit.Patience
 		if allowed && m.IsStreamingServer() {
 			patience = 200 * time.Millisecond // It may have nothing to say.
 		}
@@ -82,7 +82,7 @@ func (s Stranger) Walk(t *testing.T, conn grpc.ClientConnInterface) (walked []st
 		reason := errdefs.ReasonOf(err)
 		refused := errdefs.ClassOf(err) == errdefs.Unauthenticated || strings.Contains(answer, authz.ErrAddress.Msg) ||
 			reason == authz.ErrOff.Reason || reason == "RPC_UNIMPLEMENTED" && !allowed
-		if keylessAPI := !s.HasKey && reason == "ADMIN_API_OFF"; refused == allowed && !keylessAPI {
+		if keylessAPI := !o.HasKey && reason == "ADMIN_API_OFF"; refused == allowed && !keylessAPI {
 			t.Errorf("%s is refused: %t; the answer: %s", name, refused, answer)
 		}
 	}

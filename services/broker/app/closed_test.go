@@ -30,24 +30,24 @@ import (
 	proxy "github.com/tandemlog/tandem/services/proxy/app"
 )
 
-// TestDefaultsAreClosedToStrangers tries each gRPC method, each classic request and both raw TCP protocols without
+// TestDefaultsAreClosedToOutsiders tries each gRPC method, each classic request and both raw TCP protocols without
 // credentials. The debug port has its walk beside its code, and the ledger in its own tests.
-func TestDefaultsAreClosedToStrangers(t *testing.T) {
+func TestDefaultsAreClosedToOutsiders(t *testing.T) {
 	t.Parallel()
-	for name, stranger := range rightstest.Strangers() {
+	for name, outsider := range rightstest.Outsiders() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := serveTo(t, stranger)
+			c := serveTo(t, outsider)
 			var walked []string
 			for _, addr := range []string{c.Storage.Listen, c.ConfigSync.Listen, c.Proxy.Listen} {
-				walked = append(walked, stranger.Walk(t, servicetest.Dial(t, onLoopback(addr)))...)
+				walked = append(walked, outsider.Walk(t, servicetest.Dial(t, onLoopback(addr)))...)
 			}
 			for _, m := range slices.DeleteFunc(rightstest.Methods(), ofLedger) {
 				if !slices.Contains(walked, string(m.FullName())) {
 					t.Errorf("no port has %s", m.FullName())
 				}
 			}
-			walkClassicRequests(t, stranger, onLoopback(c.Proxy.Listen))
+			walkClassicRequests(t, outsider, onLoopback(c.Proxy.Listen))
 			if log := answerTo(t, c.Storage.HAListen, string(make([]byte, 8))); log != "" { // as RocketMQ's slaves begin
 				t.Errorf("the replication port answers %q", log)
 			}
@@ -66,8 +66,8 @@ func TestDefaultsAreClosedToStrangers(t *testing.T) {
 	}
 }
 
-// serveTo starts a broker that has one message, and sees all its connections as the stranger's.
-func serveTo(t *testing.T, stranger rightstest.Stranger) *Config {
+// serveTo starts a broker that has one message, and sees all its connections as the outsider's.
+func serveTo(t *testing.T, outsider rightstest.Outsider) *Config {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(servicetest.FreeAddr(t))
 	sets := []string{
@@ -75,8 +75,8 @@ func serveTo(t *testing.T, stranger rightstest.Stranger) *Config {
 		"telemetry.debugListen=127.0.0.1:0", "storage.mappedFileSizeCommitLog=1MiB", "storage.maxMessageSize=128KiB",
 		"storage.mappedFileSizeConsumeQueue=2000",
 	}
-	keys, inside := rightstest.New(t), servicetest.CalledFrom(stranger.Address)
-	if stranger.HasKey {
+	keys, inside := rightstest.New(t), servicetest.CalledFrom(outsider.Address)
+	if outsider.HasKey {
 		sets = append(sets, "rights.keyFile="+keys.KeyFile)
 	}
 	l := load(t, "", "", sets...)
@@ -98,7 +98,7 @@ func serveTo(t *testing.T, stranger rightstest.Stranger) *Config {
 func onLoopback(addr string) string { return strings.Replace(addr, "0.0.0.0", "127.0.0.1", 1) }
 
 // walkClassicRequests takes the supported requests from the page that is generated from the proxy's table.
-func walkClassicRequests(t *testing.T, stranger rightstest.Stranger, addr string) {
+func walkClassicRequests(t *testing.T, outsider rightstest.Outsider, addr string) {
 	t.Helper()
 	page := need(os.ReadFile(filepath.Join(testkit.ModuleRoot(t), "deploy/docs/reference/classic-requests.md")))(t)
 	supported, _, _ := strings.Cut(string(page), "## Not supported")
@@ -118,7 +118,7 @@ func walkClassicRequests(t *testing.T, stranger rightstest.Stranger, addr string
 		testkit.Must(t, err)
 		need(io.CopyN(io.Discard, conn, int64(size)))(t)
 		refused := answer.Code == remoting.NoPermission || strings.Contains(answer.Remark, "ACL")
-		if refused == stranger.MayCall(t, "classic."+r[2]) {
+		if refused == outsider.MayCall(t, "classic."+r[2]) {
 			t.Errorf("classic.%s is refused: %t; the answer: %d %s", r[2], refused, answer.Code, answer.Remark)
 		}
 	}
@@ -145,7 +145,7 @@ func answerTo(t *testing.T, addr, opening string) string {
 
 func TestTheKeyOpensWhatIsClosed(t *testing.T) {
 	t.Parallel()
-	c := serveTo(t, rightstest.Strangers()["the internet"])
+	c := serveTo(t, rightstest.Outsiders()["the internet"])
 	keys := need(authz.ReadKeys(c.Rights.KeyFile))(t)
 	for want, as := range map[error]grpcx.Credentials{
 		nil: authz.Root(keys), rights.ErrWrongKey: authz.Root(rightstest.New(t).Keys), authz.ErrAddress: rightstest.As("app"),
@@ -163,7 +163,7 @@ func TestTheKeyOpensWhatIsClosed(t *testing.T) {
 
 func TestAProxyThatTheNodesRefuseIsNotReady(t *testing.T) {
 	t.Parallel()
-	nodes := serveTo(t, rightstest.Strangers()["local relay"])
+	nodes := serveTo(t, rightstest.Outsiders()["local relay"])
 	reasons := map[string]string{"": "needs the cluster key", rightstest.New(t).KeyFile: rights.ErrWrongKey.Msg}
 	for keyFile, want := range reasons {
 		c := proxy.Spec("").NewConfig()

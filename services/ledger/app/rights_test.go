@@ -181,25 +181,25 @@ func TestRightsLeastGrantsOfTheGoClient(t *testing.T) {
 	}
 }
 
-func TestDefaultsAreClosedToStrangers(t *testing.T) {
+func TestDefaultsAreClosedToOutsiders(t *testing.T) {
 	t.Parallel()
-	for name, stranger := range rightstest.Strangers() {
+	for name, outsider := range rightstest.Outsiders() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cfg := *newGroup(t, 1)[0].cfg
 			cfg.StorePath = t.TempDir()
-			if stranger.HasKey {
+			if outsider.HasKey {
 				cfg.Rights.KeyFile = rightstest.New(t).KeyFile
 			}
 			testkit.Must(t, cfg.Validate())
 			cfg.Telemetry.LogWriter = io.Discard
 			running, err := servicetest.Serve("ledger", cfg.Common, func(env *service.Env) ([]service.Actor, error) {
-				env.Machine.Network = servicetest.CalledFrom(stranger.Address)
+				env.Machine.Network = servicetest.CalledFrom(outsider.Address)
 				return Spec("").Build(t.Context(), &cfg, env)
 			})
 			testkit.Must(t, err)
 			defer func() { testkit.Must(t, running.Stop()) }()
-			walked := stranger.Walk(t, servicetest.Dial(t, cfg.Listen))
+			walked := outsider.Walk(t, servicetest.Dial(t, cfg.Listen))
 			for _, m := range rightstest.Methods() {
 				if m.ParentFile().Package() == "tandem.ledger.v1" && !slices.Contains(walked, string(m.FullName())) {
 					t.Errorf("the ledger lacks %s", m.FullName())
