@@ -42,7 +42,7 @@ func defineFlags[C any](spec *Spec[C], s *settings, v *flagValues) *flag.FlagSet
 	fs.BoolVar(&v.printConfig, "print-config", false, "Prints every key with its meaning and value, and exits.")
 	fs.BoolVar(&v.version, "version", false, "Prints the version and exits.")
 	if spec.Health != nil {
-		fs.BoolVar(&v.health, "health", false, "Asks the running process whether it is ready. Exits with 0 if so, or 1.")
+		fs.BoolVar(&v.health, "health", false, "Asks the running process whether it is alive. Exits with 0 if so, or 1.")
 	}
 	return fs
 }

@@ -24,9 +24,7 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 			b.Name, "", "no master accepts writes: the group takes no messages", b.masterRemedy())
 	}
 	if b.Master != "" && b.Leader == "" && len(b.ConfigSyncs) > 0 {
-		s.finding(groupEffect, "NO_CONFIG_MASTER",
-			b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",
-			"start the config sync node beside the master "+b.Master+", or fix what it reports")
+		s.noConfigMaster(b)
 	}
 	// The leader learns of a change of the master a moment later, and consumers pause once more when it hands over.
 	if l := b.leader(); b.Master != "" && l != nil && l.Status.GetStorageAddress() != "" && l.Status.GetEpoch() < b.Epoch {
@@ -54,6 +52,24 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		s.finding(groupEffect, "BROKER_GROUP_NOT_READY",
 			b.Name, "", "the group is not ready: "+cmp.Or(diagnosis.Groups(storages)[0].ConfigSync, b.Failover),
 			"`tandemctl status --addr "+cmp.Or(b.Master, storages[0].Addr)+"` shows each node's view")
+	}
+}
+
+func (s *Status) noConfigMaster(b *BrokerStatus) {
+	s.finding(groupEffect, "NO_CONFIG_MASTER",
+		b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",
+		"start the config sync node beside the master "+b.Master+", or fix what it reports")
+}
+
+// examineNodeBesideMaster adds that the master's config sync node does not lead yet. The storage reports that only
+// after a while, and `status --wait` must not end before topics can be created.
+func (s *Status) examineNodeBesideMaster(b *BrokerStatus, nodes []diagnosis.ConfigSync) {
+	master := b.master()
+	follows := func(n diagnosis.ConfigSync) bool {
+		return n.Err == nil && n.Status.GetNodeId() == master.GetNodeId() && !n.Status.GetOpen()
+	}
+	if master != nil && slices.ContainsFunc(nodes, follows) {
+		s.noConfigMaster(b)
 	}
 }
 

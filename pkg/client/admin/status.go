@@ -170,8 +170,8 @@ func StatusOf(storages []diagnosis.Storage) *Status {
 	return s
 }
 
-// StatusOf is the function StatusOf, and also reports what only the config sync nodes of a broker group know: topics
-// that are closed to sends, a disk that hangs, and how the processes check rights.
+// StatusOf is the function StatusOf, and also reports what only the config sync nodes of a broker group know: that
+// none leads yet, topics that are closed to sends, a disk that hangs, and how the processes check rights.
 func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *Status {
 	s := examineStorages(storages)
 	var nodes []diagnosis.ConfigSync
@@ -199,6 +199,8 @@ func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *S
 			s.Brokers[0].ConfigSyncs = slices.DeleteFunc(slices.Clone(nodes),
 				func(n diagnosis.ConfigSync) bool { return n.Err != nil })
 			s.Brokers[0].Leader = leader.Addr
+		} else {
+			s.examineNodeBesideMaster(&s.Brokers[0], nodes)
 		}
 		for _, p := range led.Problems {
 			p.Broker = s.Brokers[0].Name

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
@@ -209,7 +210,7 @@ func (t Table[E]) plan(ctx context.Context, e E, fields []string) []*step[E] {
 		s.chosen = slices.ContainsFunc(chosen, func(o *Broker) bool { return o.Name == b.Name })
 		c, err := b.Config()
 		if err == nil {
-			s.before, err = t.of(c).Get(tracing.Untraced(ctx), e.GetName()) // An absent entry is no failure.
+			s.before, err = t.readForChange(tracing.Untraced(ctx), c, e.GetName()) // An absent entry is no failure.
 		}
 		if errdefs.ClassOf(err) != errdefs.NotFound {
 			s.err = err
@@ -221,6 +222,18 @@ func (t Table[E]) plan(ctx context.Context, e E, fields []string) []*step[E] {
 		steps[i] = r.Value
 	}
 	return steps
+}
+
+// readForChange reads an entry. A node that is starting or taking over refuses reads, so this waits for the master as
+// the change itself would.
+func (t Table[E]) readForChange(ctx context.Context, c *config.Client, name string) (E, error) {
+	giveUpAt := time.Now().Add(t.c.o.Timeout)
+	for pause := (backoff.Backoff{Min: 20 * time.Millisecond, Max: 250 * time.Millisecond}); ; {
+		e, err := t.of(c).Get(ctx, name)
+		if !errors.Is(err, config.ErrNoMaster) || time.Now().After(giveUpAt) || !pause.Wait(ctx) {
+			return e, err
+		}
+	}
 }
 
 // Create adds an entry to the broker groups. In a cluster, a group that has the same entry already counts as done.
