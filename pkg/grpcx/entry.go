@@ -84,7 +84,7 @@ func (e *Entry) Run(ctx context.Context, handle func(context.Context) (int, erro
 	})
 	if held != nil {
 		held.keep(int64(replyBytes))
-		held.stalled.Reset(e.server.memory.stall)
+		held.stalled.Reset(stallTime)
 	}
 	answer(err)
 	held.end()

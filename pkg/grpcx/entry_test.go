@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"testing"
-	"time"
 )
 
 func TestEnterReturnsWhileItsHandlerHangs(t *testing.T) {
@@ -70,7 +69,7 @@ func TestAHandlerThatHangsGivesItsMemoryBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.memory = newMemory(1, 1<<20, time.Millisecond) // room for one reply
+	s.memory = newMemory(1, 1<<20) // room for one reply
 	ctx, cancel := context.WithCancel(t.Context())
 	disk := make(chan struct{})
 	defer close(disk)

@@ -2,7 +2,6 @@ package grpcx
 
 import (
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -37,19 +36,16 @@ var ErrNoMemory = errdefs.New(errdefs.ResourceExhausted, "SERVER_MEMORY_FULL", "
 type memory struct {
 	requests, replies *semaphore.Weighted
 	largest           int64 // the largest message, bytes
-	stall             time.Duration
 }
 
 // newMemory returns nil where there is no limit.
-func newMemory(limit int64, maxMessage int, stall time.Duration) *memory {
+func newMemory(limit int64, maxMessage int) *memory {
 	if limit == math.MaxInt64 {
 		return nil
 	}
 	largest := int64(maxMessage)
 	share := max(limit/messageShare, largest)
-	return &memory{
-		requests: semaphore.NewWeighted(share), replies: semaphore.NewWeighted(share), largest: largest, stall: stall,
-	}
+	return &memory{requests: semaphore.NewWeighted(share), replies: semaphore.NewWeighted(share), largest: largest}
 }
 
 // windowSize returns the flow control window of a stream, bytes.
@@ -65,7 +61,7 @@ func (m *memory) bound(d *grpc.ServiceDesc, o *ServerOptions) *grpc.ServiceDesc 
 		method := &bounded.Methods[i]
 		name := "/" + d.ServiceName + "/" + method.MethodName
 		if slices.Contains(o.LargeRequests, name) {
-			method.Handler = m.request(method.Handler, o.Overloaded)
+			method.Handler = m.request(method.Handler)
 		}
 		if slices.Contains(o.LargeReplies, name) {
 			method.Handler = m.reply(method.Handler)
@@ -75,13 +71,10 @@ func (m *memory) bound(d *grpc.ServiceDesc, o *ServerOptions) *grpc.ServiceDesc 
 }
 
 // request waits before the request is read, and holds its size until the call has ended.
-func (m *memory) request(next grpc.MethodHandler, refused func()) grpc.MethodHandler {
+func (m *memory) request(next grpc.MethodHandler) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, dec func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
 		h, err := m.take(ctx, m.requests)
 		if err != nil {
-			if !errors.Is(ctx.Err(), context.Canceled) {
-				refused()
-			}
 			return nil, err
 		}
 		defer h.end()
@@ -109,7 +102,7 @@ func (m *memory) reply(next grpc.MethodHandler) grpc.MethodHandler {
 			return nil, err
 		}
 		h.keep(m.sizeOf(resp))
-		h.stalled.Reset(m.stall)
+		h.stalled.Reset(stallTime)
 		context.AfterFunc(ctx, h.end) // it ends with the stream
 		return resp, nil
 	}
@@ -129,7 +122,7 @@ func (m *memory) take(ctx context.Context, of *semaphore.Weighted) (*hold, error
 	}
 	h := &hold{of: of}
 	h.bytes.Store(m.largest)
-	h.stalled = time.AfterFunc(m.stall, func() { h.keep(0) })
+	h.stalled = time.AfterFunc(stallTime, func() { h.keep(0) })
 	return h, nil
 }
 

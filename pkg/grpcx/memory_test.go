@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"runtime/debug"
-	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -25,10 +24,9 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 		<-end
 		return &pb.SimpleResponse{}, nil
 	}}
-	var overloads atomic.Int32
 	was := debug.SetMemoryLimit(8 * fit << 20) // read by NewServer
 	f := start(t, grpcx.ServerOptions{
-		MaxMessage: 1 << 20, Overloaded: func() { overloads.Add(1) },
+		MaxMessage:    1 << 20,
 		LargeRequests: []string{pb.TestService_UnaryCall_FullMethodName}, LargeReplies: []string{pb.TestService_UnaryCall_FullMethodName},
 	}, impl, nil)
 	debug.SetMemoryLimit(was)
@@ -46,9 +44,6 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 	_, err := client.UnaryCall(t.Context(), payload(size))
 	if err = grpcx.FromStatus(err); !errors.Is(err, grpcx.ErrNoMemory) || len(running) > 0 {
 		t.Errorf("answered with %v, %d more running", err, len(running))
-	}
-	if overloads.Load() != 1 {
-		t.Errorf("%d refusals were reported", overloads.Load())
 	}
 	close(end)
 	for range fit {

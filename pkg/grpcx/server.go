@@ -70,10 +70,6 @@ type ServerOptions struct {
 	LargeRequests, LargeReplies []string
 	// PacedService is the full name of the service whose calls pass a Pacer; empty: none do.
 	PacedService string
-	// Overloaded is called when one of LargeRequests is refused for a lack of memory; may be nil.
-	Overloaded func()
-	// StallTime is how long a slow client's large message may keep other calls waiting for memory; 0: 2 s.
-	StallTime time.Duration
 	// SlowCall is the duration from which a unary call is logged although it succeeded; 0: 1 s, negative: never.
 	SlowCall time.Duration
 	// DrainTimeout is the budget of Serve after its context has ended, of which streams get two fifths to end by themselves; 0: 5 s.
@@ -92,7 +88,8 @@ type ServerOptions struct {
 	// OtherProtocol takes over the connections that begin with the length of a frame, or with TLS that offers no
 	// application protocol. It gets them as from Secure, and must not block; nil: they are refused.
 	OtherProtocol func(net.Conn)
-	// WatchLateAnswers makes WatchAnswer and ConnectionOf work, and closes the connections of vanished machines.
+	// WatchLateAnswers makes ConnectionOf and the functions that follow a call's frames work, such as WatchAnswer. It
+	// also closes the connections of vanished machines.
 	WatchLateAnswers bool
 	// MayTurnAway makes Server.TurnAway work.
 	MayTurnAway bool
@@ -125,9 +122,6 @@ func (o ServerOptions) orDefault() ServerOptions {
 	o.SlowCall = cmp.Or(o.SlowCall, defaultSlow)
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, defaultDrain)
 	o.MemoryLimit = cmp.Or(o.MemoryLimit, debug.SetMemoryLimit(-1))
-	if o.Overloaded == nil {
-		o.Overloaded = func() {}
-	}
 	return o
 }
 
@@ -181,7 +175,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(), other: other,
-		cut: make(chan struct{}), memory: newMemory(o.MemoryLimit, o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
+		cut: make(chan struct{}), memory: newMemory(o.MemoryLimit, o.MaxMessage),
 		decode: newDecoder(o.MemoryLimit), entered: make(chan func()),
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())

@@ -30,3 +30,25 @@ func unansweredAtSocket(socket syscall.RawConn) (d time.Duration) {
 	}
 	return d
 }
+
+// acknowledgedAtSocket is Acknowledged for a socket, which may be nil.
+func acknowledgedAtSocket(socket syscall.RawConn) (n uint64) {
+	if socket != nil {
+		_ = socket.Control(func(fd uintptr) { // It fails only for a socket that is closed.
+			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				n = info.Bytes_acked
+			}
+		})
+	}
+	return n
+}
+
+// unreadAtSocket returns the bytes that have arrived at a socket and are not read yet. The socket may be nil.
+func unreadAtSocket(socket syscall.RawConn) (n int) {
+	if socket != nil {
+		_ = socket.Control(func(fd uintptr) { // Both calls fail only for a socket that is closed.
+			n, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ)
+		})
+	}
+	return n
+}

@@ -4,8 +4,10 @@ package grpcx
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
+	"runtime"
 	"testing"
 	"time"
 
@@ -41,6 +43,33 @@ func TestTCPTellsAVanishedClientFromOneThatReadsNothing(t *testing.T) {
 		}
 		if got := unansweredTime(server); !errors.Is(err, os.ErrDeadlineExceeded) || (got > 0) != vanishes {
 			t.Errorf("vanishes %v: unanswered for %v, and the write ends with %v", vanishes, got, err)
+		}
+	}
+}
+
+func TestASocketShowsABacklogAndWhatItsPeerHasTaken(t *testing.T) {
+	t.Parallel()
+	const sent = 3 * askSocketEvery
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	client, err := new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String())
+	testkit.Must(t, err)
+	server, err := ln.Accept()
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, errors.Join(client.Close(), server.Close(), ln.Close())) })
+	before := Acknowledged(client)
+	_, err = client.Write(make([]byte, sent))
+	testkit.Must(t, err)
+	for deadline := time.Now().Add(time.Minute); Acknowledged(client) < before+sent; runtime.Gosched() {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d bytes are acknowledged", Acknowledged(client)-before)
+		}
+	}
+	var b backlog
+	for _, isBehind := range []bool{true, false, false} {
+		_, err := io.ReadFull(server, make([]byte, askSocketEvery))
+		if b.noteRead(Socket(server), askSocketEvery); err != nil || (b.since.Load() != 0) != isBehind {
+			t.Errorf("with %d unread bytes, the backlog has lasted for %v: %v", unreadAtSocket(Socket(server)), b.age(), err)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -46,11 +47,14 @@ type watchedConn struct {
 	stopping <-chan struct{}
 	in, out  frameScanner // only the reader uses in, and only the writer out
 	started  sync.Once
+	socket   syscall.RawConn // is nil unless raw is TCP.
+	written  atomic.Uint64
+	backlog  backlog
 
 	mu      sync.Mutex
 	check   *time.Timer // runs checkPeer
 	answers []*Answer   // the oldest first
-	open    map[uint32]bool
+	open    map[uint32]openStream
 	newest  uint32
 	// leaving says that the client has announced the end with GOAWAY. HAProxy does so, and then resets the connection.
 	leaving bool
@@ -62,9 +66,10 @@ type watchedConn struct {
 
 func newWatchedConn(conn, raw net.Conn, stopping <-chan struct{}) *watchedConn {
 	c := &watchedConn{
-		Conn: conn, raw: raw, state: new(Connection), stopping: stopping,
-		in: frameScanner{skip: prefaceSize}, open: map[uint32]bool{}, oldestOpen: math.MaxUint32,
+		Conn: conn, raw: raw, socket: Socket(raw), stopping: stopping,
+		in: frameScanner{skip: prefaceSize}, open: map[uint32]openStream{}, oldestOpen: math.MaxUint32,
 	}
+	c.state = &Connection{conn: c}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.check = time.AfterFunc(vanishedAfter, c.checkPeer)
@@ -80,9 +85,10 @@ type watchedAddr struct {
 func (c *watchedConn) LocalAddr() net.Addr { return watchedAddr{c.Conn.LocalAddr(), c} }
 
 func (c *watchedConn) Read(b []byte) (int, error) {
-	c.started.Do(func() { clearUserTimeout(Socket(c.raw)) }) // gRPC has set it to the timeout of its pings by now.
+	c.started.Do(func() { clearUserTimeout(c.socket) }) // gRPC has set it to the timeout of its pings by now.
 	n, err := c.Conn.Read(b)
 	c.state.noteRead(err)
+	c.backlog.noteRead(c.socket, n)
 	c.in.scan(b[:n], c.received)
 	if err != nil && (errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ETIMEDOUT)) {
 		c.mu.Lock()
@@ -93,24 +99,29 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 }
 
 func (c *watchedConn) received(f frame) {
-	if f.kind != frameHeaders && f.kind != frameReset && f.kind != frameGoAway {
+	if f.kind != frameData && f.kind != frameHeaders && f.kind != frameReset && f.kind != frameGoAway {
 		return
 	}
 	var given *Answer
+	var reset openStream
 	c.mu.Lock()
 	switch {
+	case f.kind == frameData:
+		c.noteData(f)
 	case f.kind == frameGoAway:
 		c.leaving = true
 	case f.kind == frameReset:
+		reset = c.open[f.stream]
 		delete(c.open, f.stream)
 		if i := slices.IndexFunc(c.answers, func(a *Answer) bool { return a.stream == f.stream }); i >= 0 {
 			given = c.answers[i]
 			c.answers = slices.Delete(c.answers, i, i+1)
 		}
 	case f.stream > c.newest:
-		c.newest, c.open[f.stream] = f.stream, true
+		c.newest, c.open[f.stream] = f.stream, openStream{}
 	}
 	c.mu.Unlock()
+	reset.end()
 	// A reset without an error, or well before the deadline, comes from a client that has read all that it wants.
 	if given != nil && f.code != 0 && !given.deadline.IsZero() && time.Until(given.deadline) < deadlineSlack {
 		given.lost(true)
@@ -120,15 +131,23 @@ func (c *watchedConn) received(f frame) {
 // Write notes the streams that b ends before it writes, as the client may close the connection in the next instant.
 func (c *watchedConn) Write(b []byte) (int, error) {
 	ends := false
+	var answered []openStream
 	c.mu.Lock()
 	c.out.scan(b, func(f frame) {
 		if f.kind == frameReset || f.kind == frameHeaders && f.flags&flagEndStream != 0 {
+			if s := c.open[f.stream]; s.ended != nil {
+				answered = append(answered, s)
+			}
 			ends = true
 			delete(c.open, f.stream)
 		}
 	})
 	c.mu.Unlock()
 	n, err := c.Conn.Write(b)
+	c.written.Add(uint64(n))
+	for _, s := range answered {
+		s.end()
+	}
 	if err != nil && ends {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -138,12 +157,13 @@ func (c *watchedConn) Write(b []byte) (int, error) {
 }
 
 func (c *watchedConn) Close() error {
+	var unfinished []openStream
 	c.mu.Lock()
 	if !c.closed {
 		c.closed = true
 		c.check.Stop()
-		for stream := range c.open {
-			c.oldestOpen = min(c.oldestOpen, stream)
+		for id, s := range c.open {
+			c.oldestOpen, c.open[id], unfinished = min(c.oldestOpen, id), openStream{}, append(unfinished, s)
 		}
 		select {
 		case <-c.stopping:
@@ -152,7 +172,13 @@ func (c *watchedConn) Close() error {
 		}
 	}
 	c.mu.Unlock()
-	c.lose(func(a *Answer) bool { return c.open[a.stream] })
+	for _, s := range unfinished {
+		s.end()
+	}
+	c.lose(func(a *Answer) bool {
+		_, isOpen := c.open[a.stream]
+		return isOpen
+	})
 	return c.Conn.Close()
 }
 

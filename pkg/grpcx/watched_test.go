@@ -136,12 +136,7 @@ var answerFates = map[string]struct {
 func TestWhatCountsAsEvidenceOfALostAnswer(t *testing.T) {
 	for name, c := range answerFates {
 		synctest.Test(t, func(t *testing.T) {
-			x := &exchange{t: t, peer: &scriptedConn{}}
-			x.conn = newWatchedConn(x.peer, x.peer, nil)
-			defer x.conn.Close()
-			x.peer.pending.WriteString(http2.ClientPreface)
-			x.call(1)
-			x.call(3)
+			x := newExchange(t)
 			x.wait(time.Second)
 			x.answer = &Answer{conn: x.conn, stream: 3, written: time.Now(), deadline: time.Now().Add(answerDeadline)}
 			x.answer.lost = func(late bool) { x.lost += map[bool]string{false: "lost", true: "late"}[late] }
@@ -151,5 +146,56 @@ func TestWhatCountsAsEvidenceOfALostAnswer(t *testing.T) {
 				t.Errorf("%s: evidence %q, interrupted %v, closed %v", name, x.lost, x.answer.Interrupted(), x.peer.closed.Load())
 			}
 		})
+	}
+}
+
+func newExchange(t *testing.T) *exchange {
+	t.Helper()
+	x := &exchange{t: t, peer: &scriptedConn{}}
+	x.conn = newWatchedConn(x.peer, x.peer, nil)
+	t.Cleanup(func() { _ = x.conn.Close() })
+	x.peer.pending.WriteString(http2.ClientPreface)
+	x.call(1)
+	x.call(3)
+	return x
+}
+
+func TestAnAnswerIsHeldUntilItsStreamEnds(t *testing.T) {
+	for name, end := range map[string]func(*exchange){
+		"written": func(x *exchange) { x.finish(3) },
+		"reset":   func(x *exchange) { x.reset(0, http2.ErrCodeCancel) },
+		"closed":  func(x *exchange) { x.end(io.EOF) },
+	} {
+		x, ended := newExchange(t), 0
+		isOpen := x.conn.afterEnd(3, func() { ended++ })
+		x.finish(1)
+		before := ended
+		end(x)
+		end(x)
+		if !isOpen || before != 0 || ended != 1 || x.conn.afterEnd(3, nil) {
+			t.Errorf("%s: the answer has ended %d times before, and %d times afterwards", name, before, ended)
+		}
+	}
+}
+
+func TestTheFirstDataOfAStreamAnnouncesItsRequest(t *testing.T) {
+	for name, c := range map[string]struct {
+		data, padding string
+		want          int64
+	}{
+		"plain":      {"\x00\x00\x40\x00\x01 and a part of the request", "", 4<<20 + 1},
+		"compressed": {"\x01\x00\x00\x00\x01x", "", UnknownSize},
+		"split":      {"\x00\x00", "", UnknownSize},
+		"padded":     {"\x00\x00\x00\x00\x01x", "\x00\x00", UnknownSize},
+	} {
+		x, padding := newExchange(t), []byte(nil)
+		if c.padding != "" {
+			padding = []byte(c.padding)
+		}
+		x.comes(func(f *http2.Framer) error { return f.WriteDataPadded(3, false, []byte(c.data), padding) })
+		x.comes(func(f *http2.Framer) error { return f.WriteData(3, true, []byte("\x00\x00\x00\x00\x07")) })
+		if got := x.conn.open[3]; got.requestSize != c.want || !got.hasData || x.conn.open[1].hasData {
+			t.Errorf("%s: the request has %d bytes", name, got.requestSize)
+		}
 	}
 }

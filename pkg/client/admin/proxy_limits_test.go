@@ -18,3 +18,14 @@ func TestAProxyAtALimitIsAProblem(t *testing.T) {
 		t.Errorf("the problems are %+v", s.Problems)
 	}
 }
+
+func TestStatusDoesNotSayThatSendsWorkWhileTheyAreRefused(t *testing.T) {
+	for refuses, want := range map[bool]string{false: "Sends work, but ", true: "Some sends are refused for overload. "} {
+		limits := []*clusterv1.Limit{{Problem: "the proxy is full", RefusesSends: refuses}}
+		s := &Status{Proxies: []ProxyStatus{proxyStatus(&clusterv1.Proxy{Listen: "10.0.0.1:8081", Limits: limits})}}
+		s.examineProxies()
+		if s.sumUp(); s.Problems[0].Summary != want+"10.0.0.1:8081 reports: the proxy is full." {
+			t.Errorf("the status says %q", s.Problems[0].Summary)
+		}
+	}
+}

@@ -96,6 +96,8 @@ func (s *Status) effectOn(c *cause) effect {
 		}
 	}
 	switch cutOff := s.proxiesWithoutMaster(brokers); {
+	case failing == 0 && len(cutOff) == 0 && s.proxyRefusesSends():
+		sentences = append(sentences, "Some sends are refused for overload.")
 	case failing == 0 && len(cutOff) == 0:
 		working = "Sends"
 	case failing == 0:
@@ -109,6 +111,12 @@ func (s *Status) effectOn(c *cause) effect {
 		}
 	}
 	return effect{working, sentences}
+}
+
+func (s *Status) proxyRefusesSends() bool {
+	return slices.ContainsFunc(s.Proxies, func(p ProxyStatus) bool {
+		return p.Up && slices.ContainsFunc(p.Report.GetLimits(), (*clusterv1.Limit).GetRefusesSends)
+	})
 }
 
 // whySendsFail ends a sentence that begins with "Sends"; "" if they work. The findings must still be in s.Problems.

@@ -146,7 +146,7 @@ func newClassicFront(
 		ProxyView: announcer.View, IsIsolatedFromPeers: announcer.IsIsolatedFromPeers,
 		Advertise: map[string]string{}, PortByBroker: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
 		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueueCount: c.DefaultTopicQueueNums,
-		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
+		MaxMemory: memorySizes(c, env).ClassicRequests,
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Tracer: tracer(c, env, "classic"),
 		ClientSendTimeout: c.Classic.SendMsgTimeout, MaxPullBytes: int32(c.Classic.MaxPullBytes),
 	}

@@ -355,13 +355,9 @@ func TestClientsThatVanishOrNeverReadLeaveNothing(t *testing.T) {
 	for range 500 {
 		deaf.begin(11, pullFields(0, 0), "")
 	}
-	r.must(r.broker.Await(r.ctx(), "refused pulls", func() bool { return strings.Contains(r.log.Tail(), "PULL_MESSAGE") }))
-	for _, line := range servicetest.Metrics(t, r.env.DebugAddr()) {
-		if strings.HasPrefix(line, "proxy_classic_memory") {
-			if held, _ := strconv.ParseFloat(line[strings.LastIndex(line, " ")+1:], 64); held > 32<<20 {
-				t.Errorf("500 MiB of unread answers: %s", line)
-			}
-		}
+	r.must(r.broker.Await(r.ctx(), "parked pulls", func() bool { return r.metric("proxy_waiting_memory") > 400<<10 }))
+	if held := r.metric("proxy_classic_memory") + r.metric("proxy_answers_memory"); held > 32<<20 {
+		t.Errorf("500 MiB of unread answers hold %v bytes", held)
 	}
 	c.records(c.begin(11, pullFields(0, 0), "")())
 	for range 300 {
@@ -374,4 +370,5 @@ func TestClientsThatVanishOrNeverReadLeaveNothing(t *testing.T) {
 	c.nc.Close()
 	r.awaitMetric("proxy_classic_connections", 0)
 	r.awaitMetric("proxy_classic_memory", 0)
+	r.awaitMetric("proxy_answers_memory", 0)
 }

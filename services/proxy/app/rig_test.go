@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -310,6 +311,16 @@ func greet(
 	_ = stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: settings}}) // Recv says why not
 	command, err := stream.Recv()
 	return stream, command.GetSettings(), err
+}
+
+// metric returns the value of the first series whose name begins with the prefix.
+func (r *rig) metric(prefix string) float64 {
+	r.t.Helper()
+	all := servicetest.Metrics(r.t, r.env.DebugAddr())
+	line := all[slices.IndexFunc(all, func(line string) bool { return strings.HasPrefix(line, prefix) })]
+	value, err := strconv.ParseFloat(line[strings.LastIndex(line, " ")+1:], 64)
+	r.must(err)
+	return value
 }
 
 // awaitMetric waits until a series that matches the pattern has the value.

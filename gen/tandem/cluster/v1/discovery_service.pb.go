@@ -813,9 +813,11 @@ func (x *ClassicPort) GetBrokerName() string {
 
 // Limit is a bound that a proxy has reached, in words for an operator.
 type Limit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Problem       string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"`
-	Remedy        string                 `protobuf:"bytes,2,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Problem string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"`
+	Remedy  string                 `protobuf:"bytes,2,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// The proxy has refused sends because of it.
+	RefusesSends  bool `protobuf:"varint,3,opt,name=refuses_sends,json=refusesSends,proto3" json:"refuses_sends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -862,6 +864,13 @@ func (x *Limit) GetRemedy() string {
 		return x.Remedy
 	}
 	return ""
+}
+
+func (x *Limit) GetRefusesSends() bool {
+	if x != nil {
+		return x.RefusesSends
+	}
+	return false
 }
 
 // Route is a broker group as a proxy has it.
@@ -1171,10 +1180,11 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\vClassicPort\x12\x16\n" +
 	"\x06listen\x18\x01 \x01(\tR\x06listen\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
-	"brokerName\"9\n" +
+	"brokerName\"^\n" +
 	"\x05Limit\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x16\n" +
-	"\x06remedy\x18\x02 \x01(\tR\x06remedy\"\xba\x02\n" +
+	"\x06remedy\x18\x02 \x01(\tR\x06remedy\x12#\n" +
+	"\rrefuses_sends\x18\x03 \x01(\bR\frefusesSends\"\xba\x02\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aunnamed\x18\x02 \x01(\bR\aunnamed\x12\x1a\n" +

@@ -1285,7 +1285,10 @@ type GetRequest struct {
 	ArchiveWaitMs *int32 `protobuf:"varint,10,opt,name=archive_wait_ms,json=archiveWaitMs,proto3,oneof" json:"archive_wait_ms,omitempty"`
 	// Also returns the messages from before the topic's last deletion, which are otherwise passed over like filtered
 	// ones. A read with a `group` always returns them, because only a reset leads a consumer group there.
-	WithDeleted   bool `protobuf:"varint,11,opt,name=with_deleted,json=withDeleted,proto3" json:"with_deleted,omitempty"`
+	WithDeleted bool `protobuf:"varint,11,opt,name=with_deleted,json=withDeleted,proto3" json:"with_deleted,omitempty"`
+	// Internal. The memory that a proxy has reserved for the records of the whole reply, bytes; 0: any. Unlike max_bytes,
+	// it also bounds the first message, and the earlier reads of a GetMany count against it.
+	ReservedBytes int32 `protobuf:"varint,12,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1395,6 +1398,13 @@ func (x *GetRequest) GetWithDeleted() bool {
 		return x.WithDeleted
 	}
 	return false
+}
+
+func (x *GetRequest) GetReservedBytes() int32 {
+	if x != nil {
+		return x.ReservedBytes
+	}
+	return 0
 }
 
 type GetManyRequest struct {
@@ -1621,7 +1631,10 @@ type GetResponse struct {
 	// The id of the log's last epoch after the read; 0: unknown. Another log can have other messages at these offsets.
 	EpochId uint64 `protobuf:"fixed64,8,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
 	// With GET_STATUS_NO_MATCHED_MESSAGE: the messages up to next_queue_offset are gone, although earlier ones remain.
-	Gap           bool `protobuf:"varint,9,opt,name=gap,proto3" json:"gap,omitempty"`
+	Gap bool `protobuf:"varint,9,opt,name=gap,proto3" json:"gap,omitempty"`
+	// Internal. With GET_STATUS_NO_MATCHED_MESSAGE: the size of the message at next_queue_offset, which exceeds the
+	// request's reserved_bytes.
+	NeededBytes   int32 `protobuf:"varint,10,opt,name=needed_bytes,json=neededBytes,proto3" json:"needed_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1717,6 +1730,13 @@ func (x *GetResponse) GetGap() bool {
 		return x.Gap
 	}
 	return false
+}
+
+func (x *GetResponse) GetNeededBytes() int32 {
+	if x != nil {
+		return x.NeededBytes
+	}
+	return 0
 }
 
 // SlaveHint is advice of a writable master with slaveReadEnable to a reader of old messages: a slave has the messages
@@ -3440,7 +3460,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
 	"\aclosing\x18\x06 \x01(\bR\aclosing\x12>\n" +
 	"\rflush_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\fflushTimeout\x12#\n" +
-	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\xf2\x02\n" +
+	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\x99\x03\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -3455,7 +3475,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0efurther_groups\x18\t \x03(\tR\rfurtherGroups\x12+\n" +
 	"\x0farchive_wait_ms\x18\n" +
 	" \x01(\x05H\x00R\rarchiveWaitMs\x88\x01\x01\x12!\n" +
-	"\fwith_deleted\x18\v \x01(\bR\vwithDeletedB\x12\n" +
+	"\fwith_deleted\x18\v \x01(\bR\vwithDeleted\x12%\n" +
+	"\x0ereserved_bytes\x18\f \x01(\x05R\rreservedBytesB\x12\n" +
 	"\x10_archive_wait_ms\"E\n" +
 	"\x0eGetManyRequest\x123\n" +
 	"\x05reads\x18\x01 \x03(\v2\x1d.tandem.storage.v1.GetRequestR\x05reads\"K\n" +
@@ -3473,7 +3494,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0freconsume_times\x18\b \x01(\x05R\x0ereconsumeTimes\x12>\n" +
 	"\x1bprepared_transaction_offset\x18\t \x01(\x03R\x19preparedTransactionOffset\x12*\n" +
 	"\x11offset_message_id\x18\n" +
-	" \x01(\tR\x0foffsetMessageId\"\x87\x03\n" +
+	" \x01(\tR\x0foffsetMessageId\"\xaa\x03\n" +
 	"\vGetResponse\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.GetStatusR\x06status\x12<\n" +
 	"\bmessages\x18\x02 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12*\n" +
@@ -3484,7 +3505,9 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"slaveHints\x12\x18\n" +
 	"\arecords\x18\a \x03(\fR\arecords\x12\x19\n" +
 	"\bepoch_id\x18\b \x01(\x06R\aepochId\x12\x10\n" +
-	"\x03gap\x18\t \x01(\bR\x03gap\"S\n" +
+	"\x03gap\x18\t \x01(\bR\x03gap\x12!\n" +
+	"\fneeded_bytes\x18\n" +
+	" \x01(\x05R\vneededBytes\"S\n" +
 	"\tSlaveHint\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12,\n" +
 	"\x12until_queue_offset\x18\x02 \x01(\x03R\x10untilQueueOffset\"\xe8\x01\n" +

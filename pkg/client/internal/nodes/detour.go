@@ -117,7 +117,7 @@ func (ds *Detours) FromSlave(ctx context.Context, d Detour, req *storagev1.GetRe
 		resp, err = n.Msg.Get(ctx, req, o)
 		return err
 	})
-	if err == nil && at >= resp.GetMinQueueOffset() && resp.GetNextQueueOffset() > at {
+	if err == nil && at >= resp.GetMinQueueOffset() && (resp.GetNextQueueOffset() > at || resp.GetNeededBytes() > 0) {
 		resp.MaxQueueOffset = max(resp.GetMaxQueueOffset(), d.end) // callers read until they are there
 		return resp
 	}

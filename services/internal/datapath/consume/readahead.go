@@ -156,6 +156,9 @@ func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from f
 		if r.bufferSlots == largeReadSlots {
 			wide.MaxMessages, wide.MaxBytes = largeReadMessages, largeReadBytes
 		}
+		if req.GetReservedBytes() > 0 { // The slots are memory too.
+			wide.ReservedBytes = max(req.GetReservedBytes(), wide.GetMaxBytes())
+		}
 		r.room, r.largeReadsUntil = room, time.Now().Add(time.Duration(r.bufferSlots)*largeReadTimePerSlot)
 		got, err := from(wide, Padding{room.Front, room.PerRecord, limitsOf(req).fits})
 		if err != nil {

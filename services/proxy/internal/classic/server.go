@@ -28,6 +28,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
@@ -119,7 +120,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		defer s.mu.Unlock()
 		return int64(len(s.conns))
 	})
-	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold",
+	set.Gauge("proxy.classic.memory", "By", "What their requests and subscriptions hold",
 		env.Transport.UsedMemory)
 	set.LogErr(o.Log)
 	return s, s.AddRequestTypes(slices.Concat(ProducerRequestTypes(), ConsumerRequestTypes(), tools.RequestTypes()))
@@ -129,7 +130,7 @@ func newEnv(o Options, c *core.Core) *requests.Env {
 	env := &requests.Env{Core: c, ClusterName: o.ClusterName, Tracer: o.Tracer, Log: o.Log}
 	env.AddedProperties = wire.AddedProperties(o.ClusterName)
 	env.Transport = transport.NewServer(transport.Options{
-		MaxBody: o.MaxBody, MaxMemory: o.MaxMemory, Limits: &c.Limits,
+		MaxBody: o.MaxBody, MaxMemory: o.MaxMemory, Answers: c.Answers, Limits: &c.Limits,
 		MaxReadDelay: sends.MaxDelay(o.ClientSendTimeout),
 	})
 	env.Brokers = brokers.NewSet(brokers.Options{
@@ -182,7 +183,7 @@ func (s *Server) serveConnOnPort(nc net.Conn, port Port) {
 	full := !s.env.Transport.HasMemoryForConns(len(s.conns) + 1)
 	if full || s.refusesConns || s.env.Transport.IsStopping() {
 		if full {
-			s.env.Core.Limits.Reach(core.LimitRequests)
+			s.env.Core.Limits.Reach(overload.LimitRequests)
 			c.LogFailure("Connect", transport.ErrBusy)
 		}
 		go c.Close() // Closing a TLS connection may block.

@@ -12,17 +12,18 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/rocketmq/compression"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // Options are the limits and the telemetry of a Core.
 type Options struct {
 	Gate        *access.Gate
-	CheckTypes  bool  // enforce message.type of topics
-	MaxReceives int   // that wait at coordinators
-	MaxWaiting  int64 // bytes for parked pulls and receives
-	MaxHeld     int64 // bytes of messages that wait for slow consumers, above which receives are refused
+	CheckTypes  bool // enforce message.type of topics
+	MaxReceives int  // that wait at coordinators
+	Memory      overload.Sizes
 
 	Log   *slog.Logger
 	Meter metric.Meter
@@ -37,34 +38,41 @@ type Core struct {
 	Clients, Sent, Delivered, Acknowledged atomic.Int64
 
 	// Waiting is the memory of parked pulls and receives. Sends do not use it.
-	Waiting Budget
-	Limits  Limits
+	Waiting overload.Budget
+	Answers *overload.Answers
+	Limits  overload.Limits
 
-	o                      Options
-	receives, parked, held atomic.Int64
-	polls                  atomic.Int64 // under way
-	lines                  lines
-	waits                  waits
-	renewals               renewals
-	unordered              Generations[Subscription, bool] // the subscriptions of which warnOfLostOrder has warned
-	liteGroups             Generations[Subscription, bool] // whether the group was lite at its last receive
-	dismissedAt            Generations[memberKey, time.Time]
-	rotations              Generations[consumerKey, *rotation]
-	durations              metric.Float64Histogram
-	series                 sync.Map // Outcome -> *series
+	o                Options
+	receives, parked atomic.Int64
+	polls            atomic.Int64  // under way
+	decompressions   chan struct{} // has a value for each that is under way
+	lines            lines
+	waits            waits
+	renewals         renewals
+	unordered        Generations[Subscription, bool] // the subscriptions of which warnOfLostOrder has warned
+	liteGroups       Generations[Subscription, bool] // whether the group was lite at its last receive
+	dismissedAt      Generations[memberKey, time.Time]
+	rotations        Generations[consumerKey, *rotation]
+	durations        metric.Float64Histogram
+	series           sync.Map // Outcome -> *series
 }
 
 // New makes a core.
 func New(o Options, cluster *route.Cluster) *Core {
 	c := &Core{Cluster: cluster, Gate: o.Gate, Producers: newProducers(cluster.Brokers()), o: o}
-	c.Waiting.most, c.lines.most = o.MaxWaiting, o.MaxReceives
+	c.Waiting.Size, c.lines.most = o.Memory.Waiting, o.MaxReceives
+	c.Answers = overload.NewAnswers(o.Memory.Answers, &c.Limits, o.Log)
+	c.decompressions = make(chan struct{}, max(o.Memory.Answers/compression.MaxPlain/2, 1))
 	c.waits.left = map[waitKey][]*wait{}
 	set := instrument.New(o.Meter)
 	c.durations = set.Seconds("proxy.call.duration", "Calls by method and by the code of their answer",
 		.0005, .001, .0025, .005, .01, .025, .1, .25, 1, 2.5, 10)
 	set.Gauge("proxy.clients", "{client}", "Open Telemetry streams", c.Clients.Load)
 	set.Gauge("proxy.receives", "{call}", "Receives under way", c.receives.Load)
-	set.Gauge("proxy.waiting.memory", "By", "What parked pulls and receives hold", c.Waiting.used.Load)
+	set.Gauge("proxy.waiting.memory", "By", "What parked pulls and receives hold", c.Waiting.Used)
+	set.Gauge("proxy.answers.memory", "By", "What is reserved for answers, or not written yet", c.Answers.Used)
+	set.Totals("proxy.stalled.connections", "{connection}", "Connections closed as their clients read nothing",
+		func(see instrument.Observe) { see(c.Limits.Count(overload.LimitStalls)) })
 	set.Totals("proxy.messages", "{message}", "Messages sent, delivered and acknowledged", func(see instrument.Observe) {
 		see(c.Sent.Load(), attribute.String("step", "sent"))
 		see(c.Delivered.Load(), attribute.String("step", "delivered"))

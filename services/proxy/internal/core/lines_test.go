@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 func keyOf(group, client int) lineKey {
@@ -73,22 +75,22 @@ func TestAtALimitAReceivePausesAndTheProxyReportsIt(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			core := &Core{lines: lines{most: 1, front: 1}}
-			core.Waiting.most = 1 << 20
-			core.Waiting.used.Store(c.used)
-			r := core.Admit(0)
+			core.Waiting.Size = 1 << 20
+			core.Waiting.TakeUpTo(c.used, c.used)
+			r := core.Admit(0, nil)
 			r.end = time.Now().Add(time.Minute)
 			err := r.lineUp(t.Context(), keyOf(0, 0))
 			if _, until := r.Pause(); !errors.Is(err, c.first) || r.parked && time.Until(until) != limitPause {
 				t.Errorf("%s: %v, with a pause until %v", name, err, until)
 			}
 			r.Done()
-			if !errors.Is(r.refusal, c.then) || core.Waiting.used.Load() != c.used {
-				t.Errorf("%s: the answer is %v, and %d bytes are held", name, r.refusal, core.Waiting.used.Load())
+			if !errors.Is(r.refusal, c.then) || core.Waiting.Used() != c.used {
+				t.Errorf("%s: the answer is %v, and %d bytes are held", name, r.refusal, core.Waiting.Used())
 			}
 			if got := core.Limits.Report(); len(got) != 1 || !strings.Contains(got[0].GetProblem(), c.report) {
 				t.Errorf("%s: the proxy reports %v", name, got)
 			}
-			<-time.After(reportedFor)
+			<-time.After(overload.ReportedFor)
 			if got := core.Limits.Report(); got != nil {
 				t.Errorf("%s: the proxy still reports %v", name, got)
 			}

@@ -169,7 +169,7 @@ func (w *liteWorld) receive(isKnown bool) (names string) {
 	}
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
-	batch, err := (&receive{c: w.core, terms: terms, topic: w.topic}).at(ctx, w.broker, w.wait)
+	batch, err := (&receive{c: w.core, terms: terms, topic: w.topic, memory: testMemory()}).at(ctx, w.broker, w.wait)
 	if err != nil {
 		if !errors.Is(err, ErrNoMessage) {
 			w.t.Errorf("the receive fails: %v", err)

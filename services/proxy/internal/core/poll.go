@@ -151,7 +151,7 @@ func (t *rotation) firstBatch(
 				case results <- waitResult{batch: batch, err: err}:
 				case <-over:
 					if err == nil {
-						batch.Done(0)
+						batch.GiveBack()
 					}
 				}
 			}()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -36,7 +37,7 @@ func TestASlowBrokerGroupHoldsUpNoPollOfAnother(t *testing.T) {
 				if b != full {
 					return Batch{}, ErrNoMessage
 				}
-				return Batch{&coordinator.Batch{}, b}, nil
+				return Batch{&coordinator.Batch{}, b, new(overload.Reservation)}, nil
 			})
 			took := time.Since(began)
 			<-time.After(2 * pollTimeout)
@@ -59,7 +60,7 @@ func TestBrokerGroupsWithBacklogsTakeTurns(t *testing.T) {
 				if b.Name == c.slow {
 					<-time.After(2 * headStart)
 				}
-				return Batch{&coordinator.Batch{}, b}, nil
+				return Batch{&coordinator.Batch{}, b, new(overload.Reservation)}, nil
 			}
 			var rotation rotation
 			got := ""
@@ -83,7 +84,7 @@ func TestABrokerGroupThatHangsAfterASlowPollDelaysOthersOnlyBriefly(t *testing.T
 				<-time.After(pollTimeout)
 				return Batch{}, context.DeadlineExceeded
 			}
-			return Batch{&coordinator.Batch{}, b}, nil
+			return Batch{&coordinator.Batch{}, b, new(overload.Reservation)}, nil
 		}
 		var rotation rotation
 		rotation.notePoll(brokers[0], headStart, nil)

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -59,30 +60,32 @@ func (t Terms) liteMember(ctx context.Context) *LiteMember {
 type Batch struct {
 	*coordinator.Batch
 	From *route.Broker
+	// Memory has the sizes of the messages. The holder of the batch must release it.
+	Memory *overload.Reservation
 }
 
-// Hold counts the bytes of a batch against MaxHeld until release is called.
-func (c *Core) Hold(b Batch) (size int64, release func()) {
-	for _, d := range b.Messages {
-		size += int64(d.GetSize())
-	}
-	c.held.Add(size)
-	return size, func() { c.held.Add(-size) }
+// GiveBack ends a batch that is not delivered.
+func (b Batch) GiveBack() {
+	b.Done(0)
+	b.Memory.Release()
 }
 
-// receive is one call of Receive.
+// receive is one search for messages.
 type receive struct {
 	c       *Core
 	terms   Terms
+	memory  *receiveMemory
 	request coordinator.Request
 	topic   route.Topic
 	began   time.Time
 }
 
-// Receive waits for messages: for a push consumer at the named broker group, and otherwise at all broker groups, which
-// take turns. When the wait is over it returns ErrNoMessage.
-func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time.Duration) (_ Batch, err error) {
-	r := &receive{c: c, terms: terms, request: terms.request(), began: time.Now()}
+// search waits for messages: for a push consumer at the named broker group, and otherwise at all broker groups, which
+// take turns. It returns ErrNoMessage when the wait is over, or when it lacks memory.
+func (c *Core) search(
+	ctx context.Context, terms Terms, memory *receiveMemory, named string, wait time.Duration,
+) (_ Batch, err error) {
+	r := &receive{c: c, terms: terms, memory: memory, request: terms.request(), began: time.Now()}
 	if err = terms.Filter.applyTo(&r.request); err == nil {
 		r.topic, err = c.Readable(ctx, terms.Topic)
 	}
@@ -103,12 +106,17 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	}
 	brokers = r.sources(named) // without those that have just failed
 	end = beforeDeadline(ctx, end)
-	if r.isDismissed() {
+	if r.mustEnd() {
 		return Batch{}, ErrNoMessage
 	} else if time.Until(end) <= 0 {
 		return r.at(ctx, brokers[0], 0) // says why there is nothing
 	}
 	return c.waits.atAll(ctx, r, brokers, end)
+}
+
+// mustEnd reports whether the member has left its group since the search began, or the receive must wait for memory.
+func (r *receive) mustEnd() bool {
+	return r.memory.lacks.Load() > 0 || r.c.isDismissed(r.terms, r.began)
 }
 
 // beforeDeadline returns the end of a wait, or an earlier time that leaves answerTime of the caller's deadline.
@@ -167,7 +175,8 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	r.c.warnOfLostOrder(ctx, r.terms.Subscription, r.topic, group)
 	request := r.request
 	request.Ordered = group.GetConsumeMessageOrderly() // a slave that stands in may lack the group
-	request.Wait = wait
+	memory := &batchMemory{receive: r, source: &b.Reads}
+	request.Wait, request.Memory = wait, memory
 	if group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
 		request.MaxMessages = r.terms.MaxOrdered
 	}
@@ -178,14 +187,28 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	} else {
 		batch, err = b.Consumer.Receive(ctx, request)
 	}
-	switch {
-	case err == nil && len(batch.Messages) == 0:
-		return Batch{}, ErrNoMessage
-	case err == nil && !isLite && r.mayBeForeign(batch):
-		batch.Done(0)
-		return Batch{}, ErrKindUnknown
-	case Outage(err):
-		b.RecordReceiveFailure()
+	if err != nil {
+		if memory.Release(); Outage(err) {
+			b.RecordReceiveFailure()
+		}
+		return Batch{}, err
 	}
-	return Batch{batch, b}, err
+	return r.deliverable(Batch{batch, b, &memory.Reservation}, memory, isLite)
+}
+
+// deliverable returns the part of a batch that the consumer gets. It gives a batch back that has no such part.
+func (r *receive) deliverable(b Batch, memory *batchMemory, isLite bool) (Batch, error) {
+	switch {
+	case len(b.Messages) == 0:
+		memory.Release()
+		return Batch{}, ErrNoMessage
+	case !isLite && r.mayBeForeign(b.Batch):
+		b.GiveBack()
+		return Batch{}, ErrKindUnknown
+	}
+	if memory.fit(b.Batch); len(b.Messages) == 0 {
+		b.GiveBack()
+		return Batch{}, ErrNoMessage
+	}
+	return b, nil
 }

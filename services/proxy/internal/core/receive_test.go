@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -65,9 +66,15 @@ func TestAnOpenReceiveBringsNoMemberBackThatHasLeft(t *testing.T) {
 		})
 		terms := Terms{Subscription: w.member.Subscription, ClientID: "c", Lite: w.member}
 		r := &receive{c: w.core, terms: terms, request: terms.request(), topic: w.topic, began: time.Now()}
+		r.memory = testMemory()
 		_, err := w.core.waits.atAll(w.t.Context(), r, []*route.Broker{w.broker}, time.Now().Add(20*time.Second))
 		if synctest.Wait(); !errors.Is(err, ErrNoMessage) || consumer.rejoins.Load() > 0 {
 			t.Errorf("the member has joined %d times after it has left; the error: %v", consumer.rejoins.Load(), err)
 		}
 	})
+}
+
+func testMemory() *receiveMemory {
+	share := overload.NewAnswers(1<<20, nil, nil).NewShare(nil, 0)
+	return &receiveMemory{share: share, claimed: share.Reserve()}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 const (
@@ -38,10 +39,12 @@ type Receiver struct {
 	// Queue is the queue that the client has named. It only tells the receives of one consumer apart.
 	Queue int32
 
-	c    *Core
-	cost int64 // bytes of Core.Waiting; it holds them while parked
-	end  time.Time
+	c          *Core
+	cost       int64 // bytes of Core.Waiting; it holds them while parked
+	began, end time.Time
 	place
+	memory       receiveMemory
+	awaitsMemory bool
 
 	parked  bool
 	wake    *grpcx.Wakeup
@@ -49,15 +52,17 @@ type Receiver struct {
 	refusal error // the answer after the pause
 }
 
-// Admit begins a receive whose request has so many bytes. The caller calls Done when it has answered.
-func (c *Core) Admit(size int) *Receiver {
+// Admit begins a receive whose request has so many bytes, for a client with a share of the memory for answers. The
+// caller calls Done when it has answered.
+func (c *Core) Admit(size int, share *overload.Share) *Receiver {
 	c.receives.Add(1)
-	return &Receiver{c: c, cost: ReceiveCost + int64(size)}
+	return &Receiver{c: c, cost: ReceiveCost + int64(size), memory: receiveMemory{share: share, claimed: share.Reserve()}}
 }
 
 // Done ends the receive.
 func (r *Receiver) Done() {
 	r.unpark()
+	r.memory.releaseClaimed()
 	r.c.lines.leave(&r.place, false)
 	r.c.receives.Add(-1)
 }
@@ -70,9 +75,9 @@ func (c *Core) Dismiss(group, clientID string) {
 
 type memberKey struct{ group, client string }
 
-// isDismissed reports whether the member has left its group since the receive began.
-func (r *receive) isDismissed() bool {
-	return r.c.dismissedAt.Get(memberKey{r.terms.Group, r.terms.ClientID}).After(r.began)
+// isDismissed reports whether a member has left its group since a time.
+func (c *Core) isDismissed(terms Terms, since time.Time) bool {
+	return c.dismissedAt.Get(memberKey{terms.Group, terms.ClientID}).After(since)
 }
 
 // Resumed reports whether the receive has been parked.
@@ -84,54 +89,82 @@ func (r *Receiver) Pause() (wake *grpcx.Wakeup, until time.Time) { return r.wake
 // Crowded returns ErrFull if so many receives are at work, and not parked, that a new one must not begin.
 func (r *Receiver) Crowded() error {
 	if c := r.c; !r.Resumed() && c.receives.Load()-c.parked.Load() > 2*int64(c.o.MaxReceives)+spareRunning {
-		c.Limits.Reach(LimitWaiting)
+		c.Limits.Reach(overload.LimitWaiting)
 		return ErrFull
 	}
 	return nil
 }
 
+// waitingWithReserve returns an eighth more than the budget for what waits.
+func (c *Core) waitingWithReserve() int64 { return c.Waiting.Size + c.Waiting.Size/8 }
+
 // beginPoll counts a poll if there is memory for it. Near the heap's limit the collector slows the polls down, and they
 // would pile up until the process has no memory.
 func (c *Core) beginPoll() bool {
-	room := c.Waiting.withReserve() - c.Waiting.used.Load()
+	room := c.waitingWithReserve() - c.Waiting.Used()
 	if c.polls.Add(1) > max(leastPolls, room/pollCost) {
 		c.polls.Add(-1)
-		c.Limits.Reach(LimitWaiting)
+		c.Limits.Reach(overload.LimitWaiting)
 		return false
 	}
 	return true
 }
 
 // poll receives without a wait.
-func (c *Core) poll(ctx context.Context, terms Terms, named string) (Batch, error) {
-	if !c.beginPoll() {
+func (r *Receiver) poll(ctx context.Context, terms Terms, named string) (Batch, error) {
+	defer r.memory.releaseClaimed()
+	if !r.c.beginPoll() {
 		return Batch{}, ErrFull
 	}
-	defer c.polls.Add(-1)
-	return c.Receive(ctx, terms, named, 0)
+	defer r.c.polls.Add(-1)
+	return r.c.search(ctx, terms, &r.memory, named, 0)
 }
 
-// Receive is Core.Receive for a receive that may have to wait without a goroutine. After ErrParked the caller waits as
-// Pause says, and calls it again. The wait of the first call counts.
+// Receive waits for messages, and returns ErrNoMessage when the wait is over. It may have to wait without a goroutine:
+// after ErrParked the caller waits as Pause says, and calls it again. The wait of the first call counts.
 func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait time.Duration) (Batch, error) {
-	c := r.c
 	if !r.Resumed() {
-		r.end = time.Now().Add(wait)
+		r.began = time.Now()
+		r.end = r.began.Add(wait)
 	}
 	r.unpark()
+	batch, err := r.resume(ctx, terms, named)
+	if n := r.memory.lacks.Swap(0); n > 0 && errors.Is(err, ErrNoMessage) {
+		return Batch{}, r.awaitMemory(ctx, n)
+	}
+	return batch, err
+}
+
+// awaitMemory parks the receive until n bytes are reserved for it. Even a receive without a wait gets a moment for that.
+func (r *Receiver) awaitMemory(ctx context.Context, n int64) error {
+	if !r.c.Waiting.TakeUpTo(r.cost, r.c.waitingWithReserve()) {
+		r.c.Limits.Reach(overload.LimitWaiting)
+		return ErrFull
+	}
+	if earliest := r.began.Add(limitPause); r.end.Before(earliest) {
+		r.end = earliest
+	}
+	wake := new(grpcx.Wakeup)
+	r.awaitsMemory = true
+	r.memory.await(n, wake.Fire)
+	return r.park(ctx, wake, r.left())
+}
+
+// resume looks for messages, and else finds the receive a place to wait.
+func (r *Receiver) resume(ctx context.Context, terms Terms, named string) (Batch, error) {
+	c, hasClaimed := r.c, r.awaitsMemory
+	r.awaitsMemory = false
 	front, dismissed := c.lines.stopQueuing(&r.place)
 	key := r.keyOf(terms, named)
 	switch {
 	case r.refusal != nil:
 		return Batch{}, r.refusal
-	case r.Resumed() && (dismissed || r.left() == 0):
+	case r.Resumed() && (dismissed || r.left() == 0), hasClaimed && (!r.memory.isGranted() || c.isDismissed(terms, r.began)):
 		c.renewals.expect(key, time.Now())
 		return Batch{}, ErrNoMessage
-	case c.held.Load() >= c.mostHeld():
-		return Batch{}, r.refuse(ctx, LimitSlowConsumers, "slow consumers hold the memory of this proxy; add proxies")
 	}
 	renews := !r.Resumed() && c.renewals.take(key, time.Now())
-	if !front && r.left() > 0 {
+	if !front && !hasClaimed && r.left() > 0 { // Claimed memory must not be held during a wait for messages.
 		// A receive for which there is no memory polls in any case, as it must not be refused if it has messages.
 		// So does one in a shared line, whose front may belong to a member that gets no messages.
 		mayQueue := renews && c.lines.has(key.lineKey) && c.Waiting.Take(r.cost)
@@ -144,15 +177,15 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 		}
 	}
 	if !front {
-		batch, err := c.poll(ctx, terms, named)
-		if r.left() == 0 || ctx.Err() != nil || !errors.Is(err, ErrNoMessage) && !Outage(err) {
+		batch, err := r.poll(ctx, terms, named)
+		if r.left() == 0 || ctx.Err() != nil || r.memory.lacks.Load() > 0 || !errors.Is(err, ErrNoMessage) && !Outage(err) {
 			return batch, err
 		}
 		if err := r.lineUp(ctx, key.lineKey); err != nil {
 			return Batch{}, err
 		}
 	}
-	batch, err := c.Receive(ctx, terms, named, r.left())
+	batch, err := c.search(ctx, terms, &r.memory, named, r.left())
 	c.lines.leave(&r.place, err == nil)
 	return batch, err
 }
@@ -169,15 +202,6 @@ func (r *Receiver) keyOf(terms Terms, named string) renewalKey {
 	return renewalKey{key, r.Queue}
 }
 
-// mostHeld returns how many bytes of messages may wait for slow consumers. Half of that room is also the last fifth of
-// the budget of what waits, as all budgets together would otherwise exceed the heap.
-func (c *Core) mostHeld() int64 {
-	if c.Waiting.used.Load() > c.Waiting.most/5*4 {
-		return c.o.MaxHeld / 2
-	}
-	return c.o.MaxHeld
-}
-
 func (r *Receiver) left() time.Duration { return max(time.Until(r.end), 0) }
 
 // lineUp finds a place for a receive that has found no message. It returns nil if the place is in front.
@@ -192,23 +216,23 @@ func (r *Receiver) lineUp(ctx context.Context, key lineKey) error {
 	case front:
 		return nil
 	case !hasMemory:
-		return r.refuse(ctx, LimitWaiting, "too many receives wait at this proxy; add proxies, or give them more memory")
+		return r.refuse(ctx)
 	case wake != nil:
 		return r.park(ctx, wake, r.left())
 	}
-	c.Limits.Reach(LimitReceives)
+	c.Limits.Reach(overload.LimitReceives)
 	return r.park(ctx, nil, max(limitPause, time.Duration(c.parked.Load())*time.Second/pollsPerSecond))
 }
 
 // refuse keeps a receive for a moment before its refusal, with the reserve of the budget.
-func (r *Receiver) refuse(ctx context.Context, at Limit, why string) error {
+func (r *Receiver) refuse(ctx context.Context) error {
 	c := r.c
-	c.Limits.Reach(at)
+	c.Limits.Reach(overload.LimitWaiting)
 	c.lines.leave(&r.place, false)
-	if !c.Waiting.takeUpTo(r.cost, c.Waiting.withReserve()) {
+	if !c.Waiting.TakeUpTo(r.cost, c.waitingWithReserve()) {
 		return ErrFull
 	}
-	r.refusal = errBusy.WithMsg("%s", why)
+	r.refusal = errBusy.WithMsg("too many receives wait at this proxy; add proxies, or give them more memory")
 	return r.park(ctx, nil, limitPause)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -31,10 +32,10 @@ var bottlenecks = [route.BottleneckCount]struct{ label, cause, remedy string }{
 func (c *Core) RecentLimits() []*clusterv1.Limit {
 	all := c.Limits.Report()
 	for _, b := range c.Brokers() {
-		if at, by := b.LastRefusal(); time.Since(at) < reportedFor {
+		if at, by := b.LastRefusal(); time.Since(at) < overload.ReportedFor {
 			all = append(all, &clusterv1.Limit{
 				Problem: fmt.Sprintf("the proxy refuses some sends to %s: %s", b.Name, bottlenecks[by].cause),
-				Remedy:  bottlenecks[by].remedy,
+				Remedy:  bottlenecks[by].remedy, RefusesSends: true,
 			})
 		}
 	}
@@ -43,8 +44,8 @@ func (c *Core) RecentLimits() []*clusterv1.Limit {
 
 // observeRefusedSends reports every series from the start, so that an alert sees the first refusal as an increase.
 func (c *Core) observeRefusedSends(see instrument.Observe) {
-	see(c.Limits.reached[LimitProcessor].Load(), attribute.String("limit", "processor"))
-	see(c.Limits.reached[LimitSendMemory].Load(), attribute.String("limit", "memory"))
+	see(c.Limits.Count(overload.LimitProcessor), attribute.String("limit", "processor"))
+	see(c.Limits.Count(overload.LimitSendMemory), attribute.String("limit", "memory"))
 	for _, b := range c.Brokers() {
 		for by := range route.BottleneckCount {
 			see(b.RefusedSends(by), attribute.String("limit", bottlenecks[by].label), attribute.String("broker", b.Name))

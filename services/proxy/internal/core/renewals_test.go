@@ -28,21 +28,21 @@ func TestOnlyAReceiveThatFollowsAnEmptyAnswerAtOnceIsARenewal(t *testing.T) {
 // The core of this test has no broker group, so a poll would panic.
 func TestARenewalLinesUpWithoutAPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Core{o: Options{MaxHeld: 1 << 20}, lines: lines{most: 100}}
-		c.Waiting.most = 1 << 20
+		c := &Core{o: Options{}, lines: lines{most: 100}}
+		c.Waiting.Size = 1 << 20
 		terms := Terms{Subscription: keyOf(0, 0).Subscription, ClientID: "0", AttemptID: "a"}
 		for range inFront {
 			c.lines.enter(new(place), keyOf(0, 0), false)
 		}
 		c.renewals.expect(renewalKey{keyOf(0, 0), 7}, time.Now())
 		for range 3 {
-			r := c.Admit(0)
+			r := c.Admit(0, nil)
 			r.Queue = 7
 			_, first := r.Receive(t.Context(), terms, "", time.Minute)
 			<-time.After(time.Minute)
 			_, then := r.Receive(t.Context(), terms, "", time.Minute)
-			if r.Done(); !errors.Is(first, ErrParked) || !errors.Is(then, ErrNoMessage) || c.Waiting.used.Load() != 0 {
-				t.Fatalf("%v, then %v; %d bytes are held", first, then, c.Waiting.used.Load())
+			if r.Done(); !errors.Is(first, ErrParked) || !errors.Is(then, ErrNoMessage) || c.Waiting.Used() != 0 {
+				t.Fatalf("%v, then %v; %d bytes are held", first, then, c.Waiting.Used())
 			}
 		}
 	})

@@ -36,6 +36,7 @@ type wait struct {
 type listener struct {
 	results chan waitResult
 	turn    readTurn
+	memory  *receiveMemory
 	// readContext returns the context of a read, which ends when the receive does.
 	readContext func() (context.Context, context.CancelFunc)
 }
@@ -65,7 +66,7 @@ const rejoinEvery = 500 * time.Millisecond
 func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker, end time.Time) (Batch, error) {
 	ctx, endReads := context.WithCancel(ctx)
 	defer endReads()
-	to := &listener{results: make(chan waitResult, len(r.topic.QueueDatas)), turn: make(readTurn, 1)}
+	to := &listener{results: make(chan waitResult, len(r.topic.QueueDatas)), turn: make(readTurn, 1), memory: r.memory}
 	to.readContext = func() (context.Context, context.CancelFunc) { return context.WithCancel(ctx) }
 	open, isOver := map[*route.Broker]*wait{}, false
 	defer ws.leave(open, to.results)
@@ -82,7 +83,7 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 		}
 		select {
 		case <-rejoin:
-			if r.isDismissed() {
+			if r.mustEnd() {
 				return Batch{}, ErrNoMessage
 			}
 			for _, s := range r.topic.QueueDatas {
@@ -94,7 +95,7 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 			b := got.wait.key.broker
 			delete(open, b)
 			switch {
-			case got.err != nil && r.isDismissed():
+			case got.err != nil && r.mustEnd():
 				return Batch{}, ErrNoMessage
 			case errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0: // it was an earlier receive's
 				open[b] = ws.listen(ctx, r, b, end, to)
@@ -134,7 +135,9 @@ func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end ti
 	go func() {
 		defer cancel()
 		waiting := *r
-		waiting.request.BeginRead = func() (context.Context, context.CancelFunc) { return ws.beginRead(ctx, w) }
+		waiting.request.BeginRead = func() (context.Context, context.CancelFunc) {
+			return ws.beginRead(ctx, w, &waiting)
+		}
 		batch, err := waiting.at(ctx, b, time.Until(end))
 		if errors.Is(err, context.Canceled) { // A later receive may have taken over meanwhile.
 			err = ErrNoMessage
@@ -145,15 +148,16 @@ func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end ti
 		if w.to != nil {
 			w.to.results <- waitResult{w, batch, err}
 		} else if err == nil {
-			batch.Done(0)
+			batch.GiveBack()
 		}
 		w.cancel = nil
 	}()
 	return w
 }
 
-// beginRead returns the context in which a wait reads what it has leased. Without a listener that has ended already.
-func (ws *waits) beginRead(ctx context.Context, w *wait) (context.Context, context.CancelFunc) {
+// beginRead returns the context in which a wait reads what it has leased, and gives it the memory of its listener.
+// Without a listener the context has ended already.
+func (ws *waits) beginRead(ctx context.Context, w *wait, waiting *receive) (context.Context, context.CancelFunc) {
 	ws.mu.Lock()
 	to := w.to
 	ws.mu.Unlock()
@@ -162,6 +166,7 @@ func (ws *waits) beginRead(ctx context.Context, w *wait) (context.Context, conte
 		cancel()
 		return ended, cancel
 	}
+	waiting.memory = to.memory
 	read, cancel := to.readContext()
 	passTurn := to.turn.await(read)
 	began := time.Now()
@@ -185,7 +190,7 @@ func (ws *waits) leave(open map[*route.Broker]*wait, results chan waitResult) {
 	close(results)
 	for late := range results {
 		if late.err == nil {
-			late.batch.Done(0)
+			late.batch.GiveBack()
 		}
 	}
 }

@@ -42,8 +42,9 @@ func (a answer) end() error {
 // batch sends as much of a batch as the client's link carries in time, and gives the rest back.
 func (a answer) batch(ctx context.Context, b core.Batch) error {
 	defer b.Done(0) // clients drop all of a stream that fails
-	size, release := a.s.core.Hold(b)
-	defer release()
+	size, share := b.Memory.Bytes(), b.Memory.Share()
+	share.Queued(size)
+	b.Memory.Release()
 	to := a.recipient(ctx)
 	if b.Repeated && size > 4*smallAnswer {
 		to.tooSlow(size, len(b.Messages))
@@ -51,6 +52,8 @@ func (a answer) batch(ctx context.Context, b core.Batch) error {
 	stop := b.Prolong()
 	n, bytes, err := a.paced(ctx, to, b.From, b.Messages)
 	stop()
+	share.Written(size - bytes)
+	grpcx.AfterWritten(a.stream.Context(), func() { share.Written(bytes) })
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 // connection is what the proxy knows of the way to its clients: whether it has broken, and for whom it is too slow.
@@ -18,11 +19,12 @@ type connection struct {
 	met  sync.Once // sets peer
 	peer *access.Authenticator
 
-	// sendMemory is what the connection's sends hold of the SendGate, and lastSendBytes the size of its last bodies.
+	// sendMemory is what the connection's sends hold of the SendGate, and lastSendBytes the size of its last request.
 	sendMemory, lastSendBytes atomic.Int64
 
-	mu    sync.Mutex
-	paces map[string]*pace // by client id, as a balancer shares its connections
+	mu     sync.Mutex
+	paces  map[string]*pace           // by client id, as a balancer shares its connections
+	shares map[string]*overload.Share // likewise
 	// answered has the last answer in each assignment of a push consumer, until the next receive.
 	answered   map[assignment]*recipient
 	lite       map[liteKey]liteCopy
@@ -36,7 +38,7 @@ type assignment struct {
 	queue                 int32
 }
 
-// maxAnswered bounds the answers that a connection remembers. A balancer's connection outlives many clients.
+// maxAnswered bounds the answers and the shares that a connection remembers. A balancer's connection outlives many clients.
 const maxAnswered = 4096
 
 // awaitReceive notes an answer that was written.
@@ -65,6 +67,22 @@ func connectionOf(ctx context.Context) *connection {
 		c.Value.CompareAndSwap(nil, &connection{Connection: c})
 	}
 	return c.Value.Load().(*connection) //nolint:errcheck // it holds nothing else
+}
+
+// shareOf returns the caller's share of the memory for answers. One that is forgotten still counts what it holds.
+func (s *Server) shareOf(ctx context.Context) *overload.Share {
+	c, client := connectionOf(ctx), clientID(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	share := c.shares[client]
+	if share == nil {
+		if c.shares == nil || len(c.shares) >= maxAnswered {
+			c.shares = map[string]*overload.Share{}
+		}
+		share = s.core.Answers.NewShare(c.Connection, 0)
+		c.shares[client] = share
+	}
+	return share
 }
 
 const (

@@ -23,7 +23,7 @@ const (
 
 // ReceiveMessage waits for messages and streams the status, the messages and the time.
 func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.MessagingService_ReceiveMessageServer) error {
-	r := s.core.Admit(proto.Size(req))
+	r := s.core.Admit(proto.Size(req), s.shareOf(stream.Context()))
 	r.Queue = req.GetMessageQueue().GetId()
 	return s.answerReceive(r, req, stream)
 }
@@ -138,7 +138,7 @@ func (s *Server) receive(
 	}
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, ctx.Err()) {
 		if batch.Batch != nil {
-			batch.Done(0)
+			batch.GiveBack()
 		}
 		return core.Batch{}, ofClient(cause)
 	}
@@ -152,7 +152,7 @@ func permitted(who access.Caller, topic string, batch core.Batch) (core.Batch, e
 	}
 	for _, d := range batch.Messages {
 		if err := who.CheckRead(rights.Sub, core.Described(topic, d.GetMessage()), "the topic of a message"); err != nil {
-			batch.Done(0)
+			batch.GiveBack()
 			return core.Batch{}, ofClient(err)
 		}
 	}

@@ -9,52 +9,55 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
+	"google.golang.org/protobuf/proto"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/datapath/admission"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 const (
 	// sendCallCost is the memory of a call of SendMessage beside its messages, with its goroutine, bytes.
 	sendCallCost = 32 << 10
-	// maxSendMemory bounds the memory of all such calls where half of the memory limit is more, bytes.
-	maxSendMemory = 2 << 30
-	// heldPerFreeByte is how much one connection may hold of that memory, as a multiple of what is still free. So heavy
-	// connections always leave some to a light one.
+	// heldPerFreeByte is how much one connection may hold of the memory for sends, as a multiple of what is still free.
+	// So heavy connections always leave some to a light one.
 	heldPerFreeByte = 8
 	// A call that waits has a goroutine, which costs CPU itself. So an overloaded proxy keeps few of them waiting.
 	minWaitingCalls, waitingCallsTime = 64, 25 * time.Millisecond
 	// maxCallsTime bounds a queue that goes on growing. With more goroutines, the process would get ever less done.
 	maxCallsTime = 500 * time.Millisecond
+	// usualTimeout stands in for the timeout of a call that has none.
+	usualTimeout = 10 * time.Second
 )
 
 // errBusy has no details, as gRPC would encode them for each refusal.
 var errBusy = status.Error(status.Code(grpcx.ToStatus(grpcx.ErrOverloaded)), grpcx.ErrOverloaded.Error())
 
-// SendGate bounds the calls of SendMessage of a whole process. It refuses a call before that has a goroutine, if too
-// many calls wait for the processor, or if they hold half of the memory. The other half stays free for consumers.
+// SendGate bounds the calls of SendMessage of a whole process. It refuses a call before that has a goroutine if too
+// many calls wait for the processor, and before its body is read if the sends under way hold their memory.
 type SendGate struct {
-	guard      grpcx.Guard
-	limits     *core.Limits
-	waiting    *admission.Queue // counts the calls that have not reached their handler.
-	refusedAt  atomic.Int64     // is when that queue was last too long, in Unix ns.
-	freeMemory atomic.Int64
-	// inHandlers counts the bytes of the bodies that wait for their broker groups. From about crowded on, the server
-	// reads no further requests, so calls then wait for memory and not for the processor.
-	inHandlers atomic.Int64
-	crowded    int64
+	guard  grpcx.Guard
+	limits *overload.Limits
+	// waiting counts the calls that need only the processor to reach their handler. A call whose body is still on its
+	// way is not among them.
+	waiting    *admission.Queue
+	refusedAt  atomic.Int64 // is when a call was last refused for the processor, in Unix ns.
+	memory     overload.Budget
+	bodies     *overload.Bodies
+	maxRequest int64
+	// requestSize is grpcx.AwaitRequestSize, and backlog is grpcx.Connection.Backlog, except in tests.
+	requestSize func(context.Context) int64
+	backlog     func(*grpcx.Connection) time.Duration
 }
 
-// NewSendGate makes the gate of a process with a memory limit. The gate stands before the guard.
-func NewSendGate(guard grpcx.Guard, limits *core.Limits, memoryLimit int64) *SendGate {
-	g := &SendGate{
+// NewSendGate makes the gate of a process whose requests have at most maxRequest bytes. It stands before the guard.
+func NewSendGate(guard grpcx.Guard, limits *overload.Limits, sizes overload.Sizes, maxRequest int) *SendGate {
+	return &SendGate{
 		guard: guard, limits: limits, waiting: admission.NewQueue(minWaitingCalls, waitingCallsTime),
-		crowded: memoryLimit / 10,
+		memory: overload.Budget{Size: sizes.GRPCSends}, bodies: overload.NewBodies(sizes.GRPCBodies),
+		maxRequest: int64(maxRequest), requestSize: grpcx.AwaitRequestSize, backlog: (*grpcx.Connection).Backlog,
 	}
-	g.freeMemory.Store(min(memoryLimit/2, maxSendMemory))
-	return g
 }
 
 // Tap is the server's tap.ServerInHandle.
@@ -63,46 +66,58 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 		return ctx, nil
 	}
 	c := connectionOf(ctx)
-	if free := g.freeMemory.Load(); free <= 0 || c.sendMemory.Load() > heldPerFreeByte*free {
-		g.limits.Reach(core.LimitSendMemory)
+	if !g.hasMemory(c, 0) {
+		g.limits.Reach(overload.LimitSendMemory)
 		return ctx, errBusy
 	}
 	if !g.waiting.IsBusy() {
 		return ctx, nil
 	}
 	g.waiting.Progressed() // The processor never stands still, even if new calls leave it no time for their handlers.
-	now := time.Now()
-	r := admission.Request{Sender: c, Work: 1, TimeLeft: time.Hour}
-	if deadline, bounded := ctx.Deadline(); bounded {
-		r.TimeLeft = deadline.Sub(now) * 3 / 5 // The rest is for storing the send.
+	now, timeLeft := time.Now(), timeToStart(ctx)
+	if g.isRefusing(now) { // The deadline counts from now, although the call may have waited in its socket.
+		timeLeft -= g.backlog(c.Connection)
 	}
-	startBy := now.Add(r.TimeLeft * 5 / 4)
-	if r.TimeLeft = min(r.TimeLeft, maxCallsTime); g.waiting.Judge(r) == admission.Refuse {
+	r := admission.Request{Sender: c, Work: 1, TimeLeft: min(timeLeft, maxCallsTime)}
+	if timeLeft <= 0 || g.waiting.Judge(r) == admission.Refuse {
 		g.waiting.Refused(1)
-		g.countRefusal(now)
-		return ctx, errBusy
+		return ctx, g.refuseForProcessor(now)
 	}
 	// A busy process may not run the call's goroutine for a long time, so the call counts from now on. gRPC may still
 	// drop it without a word, and then only its context ends.
 	call := g.begin(c)
+	call.joinQueue()
 	call.claim = context.AfterFunc(ctx, func() { call.end(ctx) })
-	if call.startBy = startBy; g.isRefusing(now) { // The few admitted calls cannot crowd the scheduler.
+	if call.startBy = now.Add(timeLeft * 5 / 4); g.isRefusing(now) { // The few admitted calls cannot crowd the scheduler.
 		return grpcx.WithoutPacing(context.WithValue(ctx, sendCallKey{}, call)), nil
 	}
 	return context.WithValue(ctx, sendCallKey{}, call), nil
+}
+
+// timeToStart returns how long a call may wait. The rest of its time is for storing it.
+func timeToStart(ctx context.Context) time.Duration {
+	if deadline, bounded := ctx.Deadline(); bounded {
+		return time.Until(deadline) * 3 / 5
+	}
+	return usualTimeout
+}
+
+// hasMemory reports whether a connection may hold so many further bytes. A request leaves its own size free, so slow
+// uploads of large messages keep no small one out. An idle proxy takes any request.
+func (g *SendGate) hasMemory(c *connection, more int64) bool {
+	used := g.memory.Used()
+	free := g.memory.Size - used - 2*more
+	return used <= g.memory.Size/4 || free > 0 && c.sendMemory.Load() <= heldPerFreeByte*free
 }
 
 func (g *SendGate) isRefusing(now time.Time) bool {
 	return now.UnixNano()-g.refusedAt.Load() < int64(time.Second)
 }
 
-func (g *SendGate) countRefusal(now time.Time) {
+func (g *SendGate) refuseForProcessor(now time.Time) error {
 	g.refusedAt.Store(now.UnixNano())
-	if g.inHandlers.Load() > g.crowded {
-		g.limits.Reach(core.LimitSendMemory)
-	} else {
-		g.limits.Reach(core.LimitProcessor)
-	}
+	g.limits.Reach(overload.LimitProcessor)
+	return errBusy
 }
 
 // Protect implements grpcx.Guard. It makes the calls of SendMessage count, from before any of their waits.
@@ -130,13 +145,13 @@ func (g *SendGate) count(next grpc.MethodHandler) grpc.MethodHandler {
 		}
 		call.outer = outer
 		defer call.end(ctx)
-		return next(srv, ctx, dec, call.intercept)
+		return next(srv, ctx, func(req any) error { return call.read(ctx, dec, req) }, call.intercept)
 	}
 }
 
 func (g *SendGate) begin(c *connection) *sendCall {
-	call := &sendCall{gate: g, conn: c, entry: g.waiting.Enter(c, 1)}
-	call.hold(c.lastSendBytes.Load())
+	call := &sendCall{gate: g, conn: c}
+	call.holdUnread(c.lastSendBytes.Load()) // That is a guess, until the request begins to arrive.
 	return call
 }
 
@@ -148,42 +163,100 @@ type sendCall struct {
 	conn  *connection
 	outer grpc.UnaryServerInterceptor // is the chain of the server's interceptors, which has the pacer.
 	// claim takes a call over that Tap has begun. It reports false if the end of its context has ended it first.
-	claim   func() bool
-	entry   admission.Entry
-	startBy time.Time // is zero unless the call has come to a busy process.
-	memory  int64
-	started bool // The call has reached its handler.
+	claim    func() bool
+	entry    admission.Entry
+	isQueued bool
+	startBy  time.Time // is zero unless the call has come to a busy process.
+	memory   int64
+	bodyTurn *overload.Turn
 }
 
-// hold sets the memory of the call. Until its request is read, the size of the connection's last request is a guess.
-func (c *sendCall) hold(bodyBytes int64) {
-	more := sendCallCost + 2*bodyBytes - c.memory // The bodies are there as they came, and decoded.
+// costOf returns the memory of a call. Its request is there as it came, and decoded.
+func costOf(requestBytes int64) int64 { return sendCallCost + 2*requestBytes }
+
+// holdUnread is hold for a request of which gRPC takes only a stream's window, which follows the memory limit too.
+func (c *sendCall) holdUnread(requestBytes int64) { c.hold(min(requestBytes, c.gate.memory.Size>>10)) }
+
+// hold sets the memory of the call.
+func (c *sendCall) hold(requestBytes int64) {
+	more := costOf(requestBytes) - c.memory
 	c.memory += more
 	c.conn.sendMemory.Add(more)
-	c.gate.freeMemory.Add(-more)
+	c.gate.memory.Give(-more)
+}
+
+func (c *sendCall) joinQueue() { c.entry, c.isQueued = c.gate.waiting.Enter(c.conn, 1), true }
+
+func (c *sendCall) leaveQueue(outcome admission.Outcome) {
+	if !c.isQueued {
+		return
+	}
+	c.isQueued = false
+	if c.gate.waiting.Leave(c.entry, outcome); outcome != admission.Failed {
+		c.gate.waiting.Progressed()
+	}
+}
+
+// read decodes the request, when there is memory for it.
+func (c *sendCall) read(ctx context.Context, decode func(any) error, req any) error {
+	c.leaveQueue(admission.Failed) // It now waits for its client.
+	g, size := c.gate, c.gate.requestSize(ctx)
+	if ctx.Err() != nil {
+		return status.FromContextError(ctx.Err()).Err()
+	}
+	isKnown := size != grpcx.UnknownSize && size <= g.maxRequest // gRPC refuses a larger request without reading it.
+	if !isKnown {
+		size = g.maxRequest
+	}
+	if !c.reserve(ctx, size) {
+		g.limits.Reach(overload.LimitSendMemory)
+		return errBusy
+	}
+	if err := decode(req); err != nil {
+		return err
+	}
+	if send, _ := req.(*v2.SendMessageRequest); !isKnown {
+		size = int64(proto.Size(send))
+		c.hold(size)
+	}
+	c.conn.lastSendBytes.Store(size)
+	c.bodyTurn.BodyArrived()
+	c.joinQueue()
+	return nil
+}
+
+// reserve reports whether a request of that size may be read. A large one waits for its turn.
+func (c *sendCall) reserve(ctx context.Context, size int64) bool {
+	g := c.gate
+	if size > overload.LargeBody {
+		if c.bodyTurn = g.bodies.TryTurn(size); c.bodyTurn == nil && g.hasMemory(c.conn, size) {
+			c.holdUnread(size)
+			c.bodyTurn = g.bodies.AwaitTurn(ctx, size, time.Now().Add(timeToStart(ctx)))
+		}
+		if c.bodyTurn == nil {
+			return false
+		}
+	}
+	if more := costOf(size) - c.memory; more > sendCallCost && !g.hasMemory(c.conn, more) {
+		return false
+	}
+	c.hold(size)
+	return true
 }
 
 func (c *sendCall) intercept(
 	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (any, error) {
-	send, _ := req.(*v2.SendMessageRequest)
-	size := int64(bodyBytes(send.GetMessages()))
-	c.conn.lastSendBytes.Store(size)
-	c.hold(size)
 	return c.outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
-		outcome, refused := admission.Done, c.isTooLate()
-		if refused || ctx.Err() != nil {
-			outcome = admission.Late
+		switch {
+		case c.isTooLate():
+			c.leaveQueue(admission.Late)
+			return nil, c.gate.refuseForProcessor(time.Now())
+		case ctx.Err() != nil:
+			c.leaveQueue(admission.Late)
+		default:
+			c.leaveQueue(admission.Done)
 		}
-		c.started = true
-		c.gate.waiting.Leave(c.entry, outcome)
-		c.gate.waiting.Progressed()
-		if refused {
-			c.gate.countRefusal(time.Now())
-			return nil, errBusy
-		}
-		c.gate.inHandlers.Add(size)
-		defer c.gate.inHandlers.Add(-size)
 		return handler(ctx, req)
 	})
 }
@@ -200,13 +273,11 @@ func (c *sendCall) isTooLate() bool {
 
 func (c *sendCall) end(ctx context.Context) {
 	c.conn.sendMemory.Add(-c.memory)
-	c.gate.freeMemory.Add(c.memory)
-	switch {
-	case c.started:
-	case ctx.Err() != nil:
-		c.gate.waiting.Leave(c.entry, admission.Late)
-		c.gate.waiting.Progressed()
-	default:
-		c.gate.waiting.Leave(c.entry, admission.Failed)
+	c.gate.memory.Give(c.memory)
+	c.bodyTurn.End()
+	if ctx.Err() != nil {
+		c.leaveQueue(admission.Late)
+	} else {
+		c.leaveQueue(admission.Failed)
 	}
 }

@@ -16,29 +16,32 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 type noGuard struct{}
 
 func (noGuard) Protect(d *grpc.ServiceDesc) (*grpc.ServiceDesc, error) { return d, nil }
 
-// gatedServer passes calls through a gate as gRPC would. Each waits in read, and then in its handler.
+// gatedServer passes calls through a gate as gRPC would. Each waits for its body, for the processor, and in its
+// handler.
 type gatedServer struct {
 	v2.UnimplementedMessagingServiceServer
-	gate         *SendGate
-	limits       core.Limits
-	method       grpc.MethodHandler
-	read, handle func()
-	ended        func() // It may be nil.
-	calls        sync.WaitGroup
-	inTime, late atomic.Int64 // count the calls that were stored.
+	gate                   *SendGate
+	limits                 overload.Limits
+	method                 grpc.MethodHandler
+	upload                 func(context.Context)
+	awaitProcessor, handle func()
+	ended                  func() // It may be nil.
+	calls                  sync.WaitGroup
+	inTime, late           atomic.Int64 // count the calls that were stored.
 }
 
-func newGatedServer(t *testing.T, memory int64, read, handle func()) *gatedServer {
+func newGatedServer(t *testing.T, memory int64, awaitProcessor, handle func()) *gatedServer {
 	t.Helper()
-	s := &gatedServer{read: read, handle: handle}
-	s.gate = NewSendGate(noGuard{}, &s.limits, memory)
+	s := &gatedServer{upload: func(context.Context) {}, awaitProcessor: awaitProcessor, handle: handle}
+	s.gate = NewSendGate(noGuard{}, &s.limits, overload.SizesFor(memory, memory, 0), 9<<20)
+	s.gate.requestSize = func(context.Context) int64 { return 0 }
 	desc, err := s.gate.Protect(&v2.MessagingService_ServiceDesc)
 	testkit.Must(t, err)
 	for _, m := range desc.Methods {
@@ -68,8 +71,9 @@ func (s *gatedServer) call(ctx context.Context, method string) codes.Code {
 	}
 	s.calls.Go(func() {
 		defer cancel()
-		_, _ = s.method(s, ctx, func(any) error { s.read(); return nil },
+		_, _ = s.method(s, ctx, func(any) error { s.upload(ctx); return nil },
 			func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+				s.awaitProcessor()
 				return next(ctx, req)
 			})
 		if s.ended != nil {
@@ -103,8 +107,8 @@ func TestSendsLeaveHalfOfTheMemoryToConsumers(t *testing.T) {
 		_, _ = s.gate.Tap(dropped, &tap.Info{FullMethodName: v2.MessagingService_SendMessage_FullMethodName})
 		drop()
 		synctest.Wait()
-		if free := s.gate.freeMemory.Load(); free != memory/2 {
-			t.Errorf("%d bytes are free after all calls have ended", free)
+		if used := s.gate.memory.Used(); used != 0 {
+			t.Errorf("%d bytes are used after all calls have ended", used)
 		}
 	})
 }
@@ -118,7 +122,7 @@ func TestACallThatHasWaitedTooLongIsRefusedOnlyInAnOverload(t *testing.T) {
 				s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName)
 			}
 			if <-time.After(2 * time.Second); overloaded {
-				s.gate.countRefusal(time.Now())
+				_ = s.gate.refuseForProcessor(time.Now())
 			}
 			if s.calls.Wait(); (s.inTime.Load() < calls) != overloaded {
 				t.Errorf("overloaded: %v; %d of %d calls are stored", overloaded, s.inTime.Load(), calls)
@@ -160,4 +164,51 @@ func TestSendsBeyondTheProcessorAreRefusedBeforeTheyAreRead(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestASlowUploadIsNoFullProcessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const underWay, calls = 600, 8000
+		s, link, window := newGatedServer(t, 1<<30, func() {}, func() {}), make(chan struct{}, 1), make(chan struct{}, underWay)
+		s.upload = func(context.Context) {
+			link <- struct{}{}
+			<-time.After(time.Second / underWay)
+			<-link
+		}
+		s.ended = func() { <-window }
+		for i := range calls {
+			window <- struct{}{}
+			if code := s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName); code != codes.OK {
+				t.Errorf("call %d gets %v", i, code)
+				break
+			}
+		}
+		if s.calls.Wait(); s.inTime.Load() != calls {
+			t.Errorf("%d calls are in time, and the report is %v", s.inTime.Load(), s.limits.Report())
+		}
+	})
+}
+
+func TestSlowUploadsOfLargeMessagesKeepNoSmallSendOut(t *testing.T) {
+	type sizeKey struct{}
+	synctest.Test(t, func(t *testing.T) {
+		s := newGatedServer(t, 256<<20, func() {}, func() {})
+		s.gate.requestSize = func(ctx context.Context) int64 { return ctx.Value(sizeKey{}).(int64) }
+		s.upload = func(ctx context.Context) {
+			if s.gate.requestSize(ctx) > 100 {
+				<-time.After(2 * time.Second)
+			}
+		}
+		for range 1000 {
+			s.call(context.WithValue(t.Context(), sizeKey{}, int64(4<<20)), v2.MessagingService_SendMessage_FullMethodName)
+		}
+		for i := range int64(15) {
+			<-time.After(100 * time.Millisecond)
+			s.call(context.WithValue(t.Context(), sizeKey{}, int64(100)), v2.MessagingService_SendMessage_FullMethodName)
+			if s.inTime.Load() != i+1 || s.gate.memory.Used() > s.gate.memory.Size {
+				t.Errorf("%d of %d small sends are stored, beside %d bytes", s.inTime.Load(), i+1, s.gate.memory.Used())
+			}
+		}
+		s.calls.Wait()
+	})
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 // avoidAfterFailure is how long a broker group that has failed a send is avoided, if another one can serve.
@@ -71,6 +72,8 @@ type Broker struct {
 	Consumer consume.Client
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
+	// Reads counts the memory that the reads of both protocols have reserved here.
+	Reads overload.Source
 
 	cluster           *Cluster
 	storage           *client.Client
@@ -86,7 +89,7 @@ type Broker struct {
 	roster               *roster.Roster // It knows which listed nodes really belong to the broker group.
 	health               health
 	responsiveness       responsiveness
-	overload             overload
+	refusals             refusals
 	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
 	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
 	liteLookupTimedOutAt sync.Map                  // It has, by address, when a lookup of a lite topic last timed out.

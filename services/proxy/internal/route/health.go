@@ -225,7 +225,7 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 			beat.epoch = epochs[len(epochs)-1].GetEpoch()
 		}
 		b.health.storageBeats.record(addr, beat)
-		b.overload.observe(st)
+		b.refusals.observe(st)
 		if f := st.GetFailover(); f.GetMasterServes() && b.IsGroupMember(addr) {
 			b.health.masterSighting.Store(&masterSighting{time.Now(), f.GetTimeout().AsDuration()})
 		}

@@ -25,8 +25,8 @@ const (
 	BottleneckCount
 )
 
-// overload counts the sends that were refused for a broker group.
-type overload struct {
+// refusals counts the sends that were refused for a broker group.
+type refusals struct {
 	bottleneck atomic.Int32 // is a Bottleneck, by the last status of the master.
 	refused    [BottleneckCount]atomic.Int64
 	// refusedAt is the time of the last refusal in Unix ns, and refusedFor its Bottleneck.
@@ -35,7 +35,7 @@ type overload struct {
 }
 
 // observe takes the status of one of the group's storages.
-func (o *overload) observe(st *client.NodeStatus) {
+func (o *refusals) observe(st *client.NodeStatus) {
 	if !st.GetOpen() {
 		return
 	}
@@ -50,7 +50,7 @@ func (o *overload) observe(st *client.NodeStatus) {
 	o.bottleneck.Store(int32(found))
 }
 
-func (o *overload) count() {
+func (o *refusals) count() {
 	bottleneck := o.bottleneck.Load()
 	o.refused[bottleneck].Add(1)
 	o.refusedFor.Store(bottleneck)
@@ -60,16 +60,16 @@ func (o *overload) count() {
 // RefuseSend counts a send that the broker group has no time for, and returns the error for its client.
 func (b *Broker) RefuseSend(work int64) error {
 	b.Appender.Admission.Refused(work)
-	b.overload.count()
+	b.refusals.count()
 	return grpcx.ErrOverloaded
 }
 
 // RefusedSends returns how many sends were refused while the group had a bottleneck.
-func (b *Broker) RefusedSends(by Bottleneck) int64 { return b.overload.refused[by].Load() }
+func (b *Broker) RefusedSends(by Bottleneck) int64 { return b.refusals.refused[by].Load() }
 
 // LastRefusal returns when and why a send was last refused for the broker group.
 func (b *Broker) LastRefusal() (time.Time, Bottleneck) {
-	return time.Unix(0, b.overload.refusedAt.Load()), Bottleneck(b.overload.refusedFor.Load())
+	return time.Unix(0, b.refusals.refusedAt.Load()), Bottleneck(b.refusals.refusedFor.Load())
 }
 
 // admit refuses a batch for which the broker group has no time, unless an earlier try may be stored.
@@ -96,7 +96,7 @@ func isOverload(err error) bool {
 
 // refusedByMaster counts the master's refusal of a batch, and returns the error for its client.
 func (b *Broker) refusedByMaster(batch *Batch) error {
-	b.overload.count()
+	b.refusals.count()
 	if batch.MayBeStored() {
 		return client.ErrOutcomeUnknown.WithMsg("the broker group %s is overloaded; an earlier try may be stored", b.Name)
 	}

@@ -45,7 +45,7 @@ func (s *MessageServer) getMany(
 		}
 		// The caller meets a later failure when it asks for the rest.
 		used += size
-		if result == nil || used >= min(manyBytes, room) {
+		if result == nil || result.GetNeededBytes() > 0 || used >= min(manyBytes, room) {
 			break
 		}
 	}
@@ -97,6 +97,10 @@ func (s *MessageServer) get(
 	g.Layout, g.ArchiveWait, g.NonBlocking = into, archiveWait, archiveWait == atOnce
 	g.SkipDeleted = g.Group == "" && !req.GetWithDeleted()
 	g.MaxFirstBytes -= used
+	if reserved := int(req.GetReservedBytes()); reserved > 0 {
+		g.ReservedBytes = max(reserved-used, 1)
+		room = min(room, g.ReservedBytes)
+	}
 	g.MaxBytes = min(g.MaxBytes, g.MaxFirstBytes, room)
 	r, err := s.store.Get(ctx, g)
 	if err == nil {
@@ -111,7 +115,7 @@ func (s *MessageServer) get(
 // answerOf describes a read that has just been made.
 func (s *MessageServer) answerOf(r *store.GetResult, raw bool) *storagev1.GetResponse {
 	resp := &storagev1.GetResponse{
-		Status: storagev1.GetStatus(r.Status), Gap: r.Gap,
+		Status: storagev1.GetStatus(r.Status), Gap: r.Gap, NeededBytes: int32(r.NeededBytes),
 		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
 	}
 	if s.EpochID != nil { // This follows the read, as an epoch is saved before the log has its bytes.

@@ -113,6 +113,10 @@ func takeArchived(g *Get, r *GetResult, records [][]byte) error {
 		if len(b) > g.MaxFirstBytes {
 			return ErrTooLargeForReply.With("size", len(b)).With("limit", g.MaxFirstBytes)
 		}
+		if g.lacksMemoryFor(len(b)) {
+			r.NeededBytes = len(b)
+			break
+		}
 		if err = checkArchived(b, &v); err != nil && len(picks) > 0 {
 			break
 		} else if err != nil {

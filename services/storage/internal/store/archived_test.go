@@ -185,6 +185,10 @@ func TestReadsGoFromTheArchiveIntoTheLog(t *testing.T) {
 		if _, err := a.Get(t.Context(), g); !errors.Is(err, store.ErrTooLargeForReply) {
 			t.Errorf("a record that is too large gives %v", err)
 		}
+		g.MaxFirstBytes, g.ReservedBytes = 1<<20, 1
+		if got, err := a.Get(t.Context(), g); err != nil || len(got.Records) != 0 || got.NeededBytes == 0 || got.Next != 4 {
+			t.Errorf("a record beyond the reservation gives %+v, %v", got, err)
+		}
 	})
 }
 

@@ -38,6 +38,8 @@ type Get struct {
 	MaxBytes    int // bounds the records, and is above 0; the first message may exceed it
 	// MaxFirstBytes is the most that the first message may have, bytes.
 	MaxFirstBytes int
+	// ReservedBytes is 0, or the memory that the reader has. A larger first message is only named, in NeededBytes.
+	ReservedBytes int
 	Filter        record.TagFilter
 	Group         string // the consumer group whose traffic is counted, or empty
 	// FurtherGroups receive the same records, which are counted for them too.
@@ -75,6 +77,8 @@ type GetResult struct {
 	Min, Max int64 // first and next queue offset that readers may see, with the archive
 	Hints    []SlaveHint
 	Gap      bool // with NoMatchedMessage: the messages up to Next are gone
+	// NeededBytes is 0, or with NoMatchedMessage the size of the message at Next, which exceeds Get.ReservedBytes.
+	NeededBytes int
 }
 
 // Record is a copy of a record and its decoded view, whose slices point into it.
@@ -309,6 +313,9 @@ func (s *Store) selectUnits(
 			case size > g.MaxFirstBytes:
 				tooLarge := ErrTooLargeForReply.With("queue_offset", r.Next).With("size", size)
 				return nil, 0, tooLarge.With("limit", g.MaxFirstBytes)
+			case g.lacksMemoryFor(size):
+				r.NeededBytes = size
+				return picks, used, nil
 			default:
 				picks, used = append(picks, selectedUnit{u, r.Next}), used+size
 			}
@@ -317,6 +324,8 @@ func (s *Store) selectUnits(
 	}
 	return picks, used, ctx.Err()
 }
+
+func (g *Get) lacksMemoryFor(size int) bool { return g.ReservedBytes > 0 && size > g.ReservedBytes }
 
 // readUnits reads the next units of a queue.
 func (g *Get) readUnits(q *queue.Queue, from int64, units []queue.Unit) (int, error) {

@@ -29,7 +29,7 @@ func (s *Store) getNonBlocking(ctx context.Context, q *queue.Queue, g *Get, read
 		return r, nil
 	}
 	picks, size, err := s.selectUnits(ctx, q, g, &r, make([]selectedUnit, 0, 64))
-	if err != nil || size > maxBytesAtOnce {
+	if err != nil || size > maxBytesAtOnce || r.NeededBytes > 0 {
 		return GetResult{}, ErrWouldBlock
 	}
 	if len(picks) > 0 && (!s.areCached(picks, readable) || s.copyRecords(q, g, &r, picks) != nil) {

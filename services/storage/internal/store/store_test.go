@@ -207,6 +207,15 @@ func TestGetOutside(t *testing.T) {
 	if got, err := r.Get(t.Context(), g); err != nil || len(got.Records) != 1 {
 		t.Errorf("the first message goes whatever its size: %d, %v", len(got.Records), err)
 	}
+	g.ReservedBytes = 10
+	lacking, err := r.Get(t.Context(), g)
+	if err != nil || len(lacking.Records) != 0 || lacking.Next != 0 || lacking.Status != store.NoMatchedMessage {
+		t.Errorf("a message beyond the reservation: %+v, %v", lacking, err)
+	}
+	g.ReservedBytes = lacking.NeededBytes
+	if got, err := r.Get(t.Context(), g); err != nil || len(got.Records[0].Bytes) != lacking.NeededBytes {
+		t.Errorf("with the %d bytes that it needs: %+v, %v", lacking.NeededBytes, got, err)
+	}
 }
 
 // A consumer may have read on the old master what the new one has in its log and does not show yet.

@@ -1,6 +1,7 @@
 package classictest
 
 import (
+	"log/slog"
 	"net"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -24,7 +26,8 @@ func NewEnv(maxMemory int64, names ...string) *requests.Env {
 // NewEnvWith is NewEnv with all options.
 func NewEnvWith(t transport.Options, b brokers.Options, routed ...*route.Broker) *requests.Env {
 	c := new(core.Core)
-	t.Limits = &c.Limits
+	c.Answers = overload.NewAnswers(t.MaxMemory/2, &c.Limits, slog.New(slog.DiscardHandler))
+	t.Limits, t.Answers = &c.Limits, c.Answers
 	return &requests.Env{Core: c, Transport: transport.NewServer(t), Brokers: brokers.NewSet(b, c, routed)}
 }
 

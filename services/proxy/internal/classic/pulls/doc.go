@@ -4,6 +4,7 @@
 //	pull.go, checks.go, answer.go                the steps of a pull
 //	read.go, filter.go, shared_read.go           reading, alone or once for several pulls
 //	park.go, queue_ends.go                       long polling without a goroutine
+//	memory.go                                    the memory for its answer
 //	turn.go, worker.go, shares.go                when a pull may read, and when it gets a worker
 //	cursor.go, cursor_query.go, progress.go      positions, also those at other proxies
 //	offsets.go, commits.go                       the requests about offsets, and commits in batches
@@ -20,10 +21,11 @@
 //	            (mustNotBlock)         errMustWait: the step would block         waiting
 //	                                   errSharesRead: it has joined a read       sharing
 //	                                   errMustUnpack: its records have gzip      blocking
+//	                                   errLacksMemory: it has claimed memory     parked
 //	waiting     its workerShare        a worker is free, which may be at once    blocking
 //	                                   there is no memory for waiting            answered
 //	blocking    a worker               it has a result, or fails                 answered
-//	                                   errParked: no messages, or no quota       parked
+//	                                   errParked: no messages, quota or memory   parked
 //	                                   errMustWait: the tables do not answer     waiting
 //	parked      nobody                 it is woken, or was during its last step  woken
 //	woken       wokenPulls, or the     its round begins                          quick
@@ -31,9 +33,9 @@
 //	sharing     its sharedRead         the read has ended                        quick
 //	answered    nobody
 //
-// A parked pull is woken by its timer, by a new end of its queue, and by Conn.WakePulls. That is called after a change
-// of the client's group, position or rights, and when the connection or the proxy ends. pull.wakeState settles the race
-// between a step that parks and a wakeup, so that exactly one of them resumes the pull.
+// A parked pull is woken by its timer, by a new end of its queue, by the grant of its claim, and by Conn.WakePulls. That
+// is called after a change of the client's group, position or rights, and when the connection or the proxy ends.
+// pull.wakeState settles the race between a step that parks and a wakeup, so that exactly one of them resumes it.
 //
 // The memory of the frame is given back after the first step. A pull that was parked, or has queued for a worker,
 // counts in the budget of parked pulls until it is answered. The resources of a read (readState) end with their step,
@@ -47,7 +49,9 @@
 //  2. cursor.checkLock, held during a check of the position
 //  3. groups.Service.mu, under which WakePulls is called
 //  4. Conn.mu, for the cursors, the lookups and the waiting pulls of a connection; dividedBudget.mu; or clients.Service.mu
-//  5. transport.Conn.mu, the pool of workers, or wokenPulls
+//  5. transport.Conn.mu
+//  6. the lock of overload.Answers
+//  7. the pool of workers, or wokenPulls
 //
 // Only the first two are held during calls to nodes. No lock is taken under cursor.mu, queueEnds.mu,
 // offsetCommitter.mu or closedConnProgress.mu.

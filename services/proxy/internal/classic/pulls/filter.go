@@ -69,7 +69,7 @@ func (s *filterScan) nextReadSize() int32 {
 // addMatches filters the result of a read. The next offset of matched becomes the first that the answer lacks.
 func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 	if s.matched == nil {
-		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}
+		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap(), NeededBytes: resp.GetNeededBytes()}
 	}
 	k := s.matched
 	k.NextQueueOffset, k.MinQueueOffset, k.MaxQueueOffset =

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/suspend"
 )
 
@@ -29,13 +29,14 @@ var (
 	errTooManyParked = transport.ErrBusy.WithMsg("too many pulls wait at this proxy")
 )
 
-// pullHandoffError is errParked for a pull that does not wait to be woken. It says who continues the pull.
+// pullHandoffError is errParked for a pull that does not wait for messages. It says who continues the pull.
 type pullHandoffError uint8
 
 const (
-	errMustWait   pullHandoffError = iota + 1 // A worker continues, as the next step may block.
-	errMustUnpack                             // A worker unpacks the records that the pull has read.
-	errSharesRead                             // The sharedRead that the pull has joined continues it.
+	errMustWait    pullHandoffError = iota + 1 // A worker continues, as the next step may block.
+	errMustUnpack                              // A worker unpacks the records that the pull has read.
+	errSharesRead                              // The sharedRead that the pull has joined continues it.
+	errLacksMemory                             // It is parked, and its claim on the memory for answers wakes it.
 )
 
 func (pullHandoffError) Error() string { return "the pull goes on elsewhere" }
@@ -127,7 +128,7 @@ func (p *pull) chargeWaitingMemory() bool {
 		cost += callerCost
 	}
 	if !p.conn.chargeParkedMemory(cost) {
-		p.conn.Env.Core.Limits.Reach(core.LimitWaiting)
+		p.conn.Env.Core.Limits.Reach(overload.LimitWaiting)
 		return false
 	}
 	p.chargedBytes = cost
@@ -139,7 +140,7 @@ func (c *Conn) chargeParkedMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	budget := &c.Env.Core.Waiting
-	if c.parkedPullBytes+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
+	if c.parkedPullBytes+int64(n) > budget.Size/2 || !budget.Take(int64(n)) {
 		return false
 	}
 	c.parkedPullBytes += int64(n)

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -31,7 +32,7 @@ const (
 	maxHold = 25 * time.Second
 	// briefHold replaces maxHold after ShortenLongPolls.
 	briefHold = time.Second
-	// minPullBytes is the size to which a pull's answer is reduced while memory is short.
+	// minPullBytes is the expected size of a first read.
 	minPullBytes = 256 << 10
 	// queueDropDelay is how long the Java client 4 takes to drop a queue after PULL_OFFSET_MOVED.
 	queueDropDelay = 11 * time.Second
@@ -66,6 +67,8 @@ type pull struct {
 	stepStartedAt           time.Time             // when it last began to run
 	archiveRetryPause       time.Duration         // the wait before the next read, if the last one needed the archive
 	answerBuffer            *[]byte               // the pooled memory for the body of its answer
+	memory                  overload.Reservation  // for its answer
+	neededBytes             int64                 // the memory for which it has had to wait, until it has read with that
 	parkState
 	readState
 }
@@ -99,7 +102,7 @@ func (c *Conn) Start(r *requests.Request) (mustWrite bool) {
 }
 
 func (c *Conn) parsePull(r *requests.Request) *pull {
-	p := &pull{request: r, conn: c, groupQueue: c.parseGroupQueue(r)}
+	p := &pull{request: r, conn: c, groupQueue: c.parseGroupQueue(r), memory: c.Answers.Reserve()}
 	flags := r.Int32Field("sysFlag")
 	p.askedOffset, p.subVersion = r.IntField("queueOffset", -1, math.MaxInt64), r.IntFieldOr("subVersion", 0)
 	p.nextOffset = max(p.askedOffset, 0)
@@ -171,10 +174,8 @@ func (p *pull) takeStep() (mustWrite bool) { return p.endStep(p.conn.service.res
 // may be used afterwards.
 func (p *pull) endStep(a wire.Answer, err error) (mustWrite bool) {
 	p.handoffReason, _ = errors.AsType[pullHandoffError](err)
-	if p.handoffReason != errSharesRead && p.handoffReason != errMustUnpack {
-		p.releaseReadResources()
-	}
 	if errors.Is(err, errParked) {
+		p.releaseReadResources()
 		p.conn.parkOrHandOff(p)
 		return false
 	}
@@ -187,6 +188,7 @@ func (p *pull) endStep(a wire.Answer, err error) (mustWrite bool) {
 	} else {
 		mustWrite = p.queueAnswer(a)
 	}
+	p.releaseReadResources() // The queued answer counts in its place.
 	transport.ReleaseBuffer(p.answerBuffer)
 	p.stopWaiting()
 	r.Finish()
@@ -225,6 +227,9 @@ func (s *Service) readOrPark(p *pull) (wire.Answer, error) {
 		return p.buildAnswer(p.cursor, wire.PullNotFound, nil), nil
 	}
 	c, body, err := s.readOnce(p, p.cursor, idle)
+	if errors.Is(err, errLacksMemory) {
+		return p.awaitMemory()
+	}
 	if c == wire.Success || errors.Is(err, errParked) {
 		return p.buildAnswer(p.cursor, c, body), err
 	}
@@ -260,7 +265,7 @@ func (s *Service) resumePull(p *pull) (wire.Answer, error) {
 	if err := p.interruptionError(); err != nil {
 		return wire.Answer{}, err
 	}
-	if !p.stepStartedAt.Before(p.pollDeadline) && p.prefetched == nil {
+	if !p.stepStartedAt.Before(p.pollDeadline) && p.prefetched == nil && p.neededBytes == 0 {
 		return p.buildAnswer(p.cursor, wire.PullNotFound, nil), nil
 	}
 	if err := s.recheckReadPermission(p); err != nil {

@@ -1,7 +1,6 @@
 package pulls
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -16,11 +15,10 @@ import (
 
 // readState is what a pull holds during a read. It outlasts a step only for a shared read, or to unpack bodies.
 type readState struct {
-	reservedBytes int           // bytes of the connection's budget
-	readSlots     chan struct{} // the connection's slots of which it holds one, or nil
-	windowBytes   int64         // bytes of the backlogWindow
-	wakeRound     *wakeRound    // lets the pull share a read with others; nil: it reads alone
-	prefetched    *readResult   // the result of a read that was made for it
+	readSlots   chan struct{} // the connection's slots of which it holds one, or nil
+	windowBytes int64         // bytes of the backlogWindow
+	wakeRound   *wakeRound    // lets the pull share a read with others; nil: it reads alone
+	prefetched  *readResult   // the result of a read that was made for it
 }
 
 // readResult is what the storage has returned for a sharedReadKey.
@@ -39,6 +37,11 @@ func (p *pull) readAndEncode(
 	got, err := p.fetchRecords(sub, by, e.BufferPadding())
 	if errors.Is(err, errMissedTurn) && p.longPollTime > 0 {
 		return wire.PullRetry, nil, 0, nil // After an error the client would pause.
+	}
+	if err == nil {
+		if err = p.fitIntoMemory(got); err != nil {
+			transport.ReleaseBuffer(got.Buffer)
+		}
 	}
 	if err != nil {
 		return wire.SystemError, nil, 0, err
@@ -70,41 +73,49 @@ func (p *pull) readAndEncode(
 func (p *pull) fetchRecords(
 	sub *wire.Subscription, by *coordinator.Serving, room consume.Padding,
 ) (consume.ReadResult, error) {
-	if p.mustNotBlock && sub.IsSQL { // it may have to look at many messages
-		return consume.ReadResult{}, errMustWait
-	}
-	selector, err := sub.Selector()
-	if err != nil {
-		return consume.ReadResult{}, err
-	}
-	if err := p.reserveMemory(by); err != nil {
-		return consume.ReadResult{}, err
-	}
-	from := p.broker.Consumer
-	switch key := p.readKey(sub, by); {
-	case selector != nil:
-		read := func(req *storagev1.GetRequest) (consume.ReadResult, error) {
-			return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (consume.ReadResult, error) {
-				return from.ReadUnbuffered(ctx, by, req, room)
-			}))
-		}
-		return readFiltered(p.conn.service.pullContext(), p.storageRequest(key), selector, read)
-	case p.prefetched != nil && p.prefetched.key == key:
+	key, from := p.readKey(sub, by), p.broker.Consumer
+	if p.prefetched != nil && p.prefetched.key == key && !sub.IsSQL {
 		return p.authorizeRecords(p.prefetched.records, p.prefetched.err)
+	}
+	if err := p.ensureMemory(); err != nil {
+		return consume.ReadResult{}, err
+	}
+	switch {
 	case !p.mustNotBlock:
-		return p.authorizeRecords(p.readPatiently(by, func(ctx context.Context) (consume.ReadResult, error) {
-			return from.Read(ctx, by, p.storageRequest(key), room)
-		}))
+		return p.readInTurn(sub, by, room)
+	case sub.IsSQL: // it may have to look at many messages
+		return consume.ReadResult{}, errMustWait
 	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.joinSharedRead(p, key, by):
 		return consume.ReadResult{}, errSharesRead
 	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
 		return consume.ReadResult{}, errMustWait
 	default:
-		if got, ok := from.ReadAtOnce(p.conn.service.pullContext(), by, p.storageRequest(key), room); ok {
+		if got, ok := from.ReadAtOnce(p.conn.service.pullContext(), by, p.reserveFor(p.storageRequest(key)), room); ok {
 			return p.authorizeRecords(got, nil)
 		}
 		return consume.ReadResult{}, errMustWait
 	}
+}
+
+// readInTurn is fetchRecords on a worker.
+func (p *pull) readInTurn(
+	sub *wire.Subscription, by *coordinator.Serving, room consume.Padding,
+) (consume.ReadResult, error) {
+	selector, err := sub.Selector()
+	if err == nil && p.readSlots == nil {
+		err = p.awaitTurn(by)
+	}
+	if err != nil {
+		return consume.ReadResult{}, err
+	}
+	req, from := p.storageRequest(p.readKey(sub, by)), p.broker.Consumer
+	if selector == nil {
+		return p.authorizeRecords(p.readPatiently(by, req, room, from.Read))
+	}
+	read := func(req *storagev1.GetRequest) (consume.ReadResult, error) {
+		return p.authorizeRecords(p.readPatiently(by, req, room, from.ReadUnbuffered))
+	}
+	return readFiltered(p.conn.service.pullContext(), p.reserveFor(req), selector, read)
 }
 
 // authorizeRecords passes the result of a read on, unless the caller must not see one of its messages.
@@ -126,10 +137,9 @@ type sharedReadKey struct {
 }
 
 func (p *pull) readKey(sub *wire.Subscription, by *coordinator.Serving) sharedReadKey {
-	maxBytes := min(p.maxBytes, int32(p.reservedBytes))
 	return sharedReadKey{
-		p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.StorageTagFilter, p.maxMessages, maxBytes,
-		p.group == wire.ToolsGroup,
+		p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.StorageTagFilter, p.maxMessages,
+		p.maxBytes, p.group == wire.ToolsGroup,
 	}
 }
 

@@ -1,8 +1,6 @@
 package pulls
 
 import (
-	"context"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
@@ -55,7 +53,8 @@ func (r *wakeRound) joinSharedRead(p *pull, key sharedReadKey, by *coordinator.S
 			j.req.FurtherGroups = append(j.req.FurtherGroups, group)
 		}
 		j.pulls = append(j.pulls, p)
-		p.releaseReadResources()
+		p.releaseTurn()
+		p.releaseUnclaimedMemory()
 		return true
 	}
 	if !p.tryTakeReadSlot() {
@@ -71,7 +70,7 @@ func (r *wakeRound) joinSharedRead(p *pull, key sharedReadKey, by *coordinator.S
 func (r *wakeRound) startReads(answers *answerFlusher) {
 	for _, j := range r.reads {
 		b, by := j.pulls[0].broker, j.servingCoordinator
-		if got, ok := b.Consumer.ReadAtOnce(b.service.pullContext(), by, j.req, consume.Padding{}); ok {
+		if got, ok := b.Consumer.ReadAtOnce(b.service.pullContext(), by, j.pulls[0].reserveFor(j.req), consume.Padding{}); ok {
 			j.records = got
 			j.resumePulls(answers)
 			continue
@@ -79,9 +78,7 @@ func (r *wakeRound) startReads(answers *answerFlusher) {
 		b.service.env.Transport.RunOnWorker(func() {
 			var answers answerFlusher
 			defer answers.flush()
-			j.records, j.err = j.pulls[0].readPatiently(by, func(ctx context.Context) (consume.ReadResult, error) {
-				return b.Consumer.ReadUnbuffered(ctx, by, j.req, consume.Padding{})
-			})
+			j.records, j.err = j.pulls[0].readPatiently(by, j.req, consume.Padding{}, b.Consumer.ReadUnbuffered)
 			j.resumePulls(&answers)
 		})
 	}

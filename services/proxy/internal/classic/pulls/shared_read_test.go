@@ -23,7 +23,7 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 		c := newTestConn(serverOfGroups(1), nil)
 		for _, group := range []string{"first", "second"} {
 			p, sub, by := &pull{conn: c}, new(wire.Subscription), new(coordinator.Serving)
-			p.group, p.cursor, p.reservedBytes = group, &cursor{queueEnd: at}, minPullBytes
+			p.group, p.cursor = group, &cursor{queueEnd: at}
 			p.broker = c.service.brokers[0]
 			if group == "second" {
 				change(p, sub, by)

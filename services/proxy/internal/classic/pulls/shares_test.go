@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/classictest"
@@ -74,21 +76,15 @@ func TestABrokerGroupThatHangsLeavesAnotherItsShare(t *testing.T) {
 	}
 }
 
-func TestWhatHangsLeavesMemoryToOtherBrokerGroups(t *testing.T) {
-	send := func(c *Conn) bool { return c.TryChargeMemory(minPullBytes) }
-	read := func(c *Conn) bool {
-		return (&pull{conn: c, groupQueue: groupQueue{broker: c.service.brokerOf(c.BrokerOfPort)}}).tryReserveForRead()
+func TestSendsThatHangLeaveMemoryToOtherBrokerGroups(t *testing.T) {
+	s := serverOfGroups(2)
+	for range 1000 {
+		newTestConn(s, s.brokers[0].brokerGroup).TryChargeMemory(minPullBytes)
 	}
-	for name, take := range map[string]func(*Conn) bool{"sends": send, "reads": read} {
-		s := serverOfGroups(2)
-		for range 1000 {
-			take(newTestConn(s, s.brokers[0].brokerGroup))
-		}
-		other := newTestConn(s, s.brokers[1].brokerGroup)
-		for i := range 16 {
-			if !send(other) || !read(other) {
-				t.Fatalf("the %s of one broker group leave room for only %d sends and reads at another", name, i)
-			}
+	other := newTestConn(s, s.brokers[1].brokerGroup)
+	for i := range 16 {
+		if !other.TryChargeMemory(minPullBytes) {
+			t.Fatalf("the sends of one broker group leave room for only %d sends at another", i)
 		}
 	}
 }
@@ -97,8 +93,11 @@ func TestAWaitForAWorkerDoesNotProlongAPull(t *testing.T) {
 	const hold = 15 * time.Second
 	came := time.Now().Add(-hold - 2*time.Second)
 	p := &pull{request: &requests.Request{StartedAt: came}, longPollTime: hold, stepStartedAt: time.Now()}
-	p.cursor = new(cursor)
-	p.readPatiently(nil, func(ctx context.Context) (consume.ReadResult, error) {
+	s := serverOfGroups(1)
+	p.cursor, p.broker, p.memory = new(cursor), s.brokers[0], newTestConn(s, nil).Answers.Reserve()
+	p.readPatiently(nil, new(storagev1.GetRequest), consume.Padding{}, func(
+		ctx context.Context, _ *coordinator.Serving, _ *storagev1.GetRequest, _ consume.Padding,
+	) (consume.ReadResult, error) {
 		if end, _ := ctx.Deadline(); end.Sub(came) > hold+readGrace {
 			t.Errorf("the read may end %v after the pull has come", end.Sub(came))
 		}

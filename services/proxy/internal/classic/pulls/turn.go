@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/tracing"
@@ -94,15 +95,16 @@ func whileUseful(deadline time.Time, useful func() bool) (context.Context, func(
 
 // readPatiently gives a read that may wait its context, and remembers its size for the queue's next turn.
 func (p *pull) readPatiently(
-	by *coordinator.Serving, read func(context.Context) (consume.ReadResult, error),
+	by *coordinator.Serving, req *storagev1.GetRequest, room consume.Padding, read readFunc,
 ) (consume.ReadResult, error) {
 	deadline, offset := p.holdEnd().Add(readGrace), p.nextOffset
 	ctx, end := whileUseful(deadline, func() bool {
 		return p.interruptionError() == nil && p.cursor.stillWantsRead(by, offset)
 	})
 	defer end()
-	got, err := read(ctx)
+	got, err := p.readWithinMemory(ctx, by, req, room, read)
 	switch {
+	case got.GetNeededBytes() > 0:
 	case err == nil && got.GetNextQueueOffset() >= got.GetMaxQueueOffset():
 		p.cursor.markCaughtUp()
 	case err == nil:
@@ -115,8 +117,8 @@ func (p *pull) readPatiently(
 	return got, err
 }
 
-// awaitTurn waits until the connection has a free slot, its client has read most of its answers, the window has
-// room, and there is memory for the read. Pulls get their turns in the order in which they have come.
+// awaitTurn waits until the connection has a free slot, and the window has room. Pulls get their turns in the order in
+// which they have come.
 func (p *pull) awaitTurn(by *coordinator.Serving) error {
 	c, began, deadline := p.conn, time.Now(), p.waitEnd()
 	ctx, end := whileUseful(deadline, func() bool {
@@ -134,19 +136,11 @@ func (p *pull) awaitTurn(by *coordinator.Serving) error {
 	case <-ctx.Done():
 		return errMissedTurn
 	}
-	if !c.AwaitRoomForAnswer(ctx.Done()) {
-		return transport.ErrBusy
-	}
 	if size >= smallRead {
 		if !p.broker.backlogWindow.take(ctx, size) {
 			return errMissedTurn
 		}
 		p.windowBytes = size
-	}
-	for pause := (backoff.Backoff{Min: time.Millisecond, Max: outagePause}); !p.tryReserveForRead(); {
-		if !pause.Wait(ctx) {
-			return errMissedTurn
-		}
 	}
 	waited := time.Since(began)
 	// Late pulls read less, so that the turns of all queues fit into the time for which their pulls can wait.
@@ -165,27 +159,6 @@ func (p *pull) awaitTurn(by *coordinator.Serving) error {
 // markCaughtUp keeps the next read of a queue from waiting for the backlogs of other consumers.
 func (c *cursor) markCaughtUp() { c.expectedReadBytes.Store(caughtUp) }
 
-// reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that
-// cannot wait needs no turn, so cold reads do not hold it up.
-func (p *pull) reserveMemory(by *coordinator.Serving) error {
-	switch {
-	case p.reservedBytes > 0:
-		return nil
-	case !p.mustNotBlock:
-		return p.awaitTurn(by)
-	case p.conn.AwaitRoomForAnswer(alreadyClosed) && p.tryReserveForRead():
-		return nil
-	}
-	return errMustWait
-}
-
-// alreadyClosed ends a wait before it begins.
-var alreadyClosed = func() <-chan struct{} {
-	ch := make(chan struct{})
-	close(ch)
-	return ch
-}()
-
 // tryTakeReadSlot takes a connection's read slot if one is free. With it, the pull may keep memory beyond this step.
 func (p *pull) tryTakeReadSlot() bool {
 	if p.readSlots == nil {
@@ -198,11 +171,8 @@ func (p *pull) tryTakeReadSlot() bool {
 	return p.readSlots != nil
 }
 
-// releaseReadResources gives back what the pull has held for a read.
-func (p *pull) releaseReadResources() {
-	if p.reservedBytes > 0 {
-		p.conn.ReleaseRead(&p.broker.Memory, p.reservedBytes)
-	}
+// releaseTurn gives back what the pull has held for a read, apart from its memory.
+func (p *pull) releaseTurn() {
 	if p.windowBytes > 0 {
 		p.broker.backlogWindow.give(p.windowBytes)
 	}
@@ -210,17 +180,4 @@ func (p *pull) releaseReadResources() {
 		<-p.readSlots
 	}
 	p.readState = readState{}
-}
-
-// tryReserveForRead takes the memory for the pull's messages, or for fewer of them, if that leaves enough for sends.
-func (p *pull) tryReserveForRead() bool {
-	return p.maxBytes > minPullBytes && p.tryReserveBytes(int(p.maxBytes)) || p.tryReserveBytes(minPullBytes)
-}
-
-func (p *pull) tryReserveBytes(n int) bool {
-	if !p.conn.TryReserveForRead(&p.broker.Memory, n) {
-		return false
-	}
-	p.reservedBytes += n
-	return true
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -16,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 // An overloaded proxy first slows its clients: a connection is not read while the process is short of CPU, or while the
@@ -24,13 +23,8 @@ import (
 // answer comes too late. So a send that was held back for most of its time is refused, which costs little. Package
 // admission decides on the sends for a broker group that does not keep up.
 
-const (
-	// maxBodyBudget bounds the bytes of large bodies in flight to a broker group. More would only wait in memory.
-	maxBodyBudget = 32 << 20
-	// A large body holds its reservation for at most bodyReadTimeout while it is read, and then bodyStoreTimeout. A
-	// body that takes longer has a slow link, or waits for a master.
-	bodyReadTimeout, bodyStoreTimeout = 250 * time.Millisecond, time.Second
-)
+// maxBodyBudget bounds the bytes of large bodies in flight to a broker group. More would only wait in memory.
+const maxBodyBudget = 32 << 20
 
 // MaxDelay is how long a send with this timeout may be held back. The rest of its time is for storing it.
 func MaxDelay(clientTimeout time.Duration) time.Duration { return clientTimeout * 3 / 5 }
@@ -54,17 +48,17 @@ func (c *Conn) admitSend(r *sendRequest, size int) error {
 	if admitted && b != nil {
 		admitted = c.awaitAdmission(b, r, size, giveUpAt)
 	}
-	if admitted && size > transport.ChunkSize {
+	if admitted && size > overload.LargeBody {
 		b = r.brokerOfSend()
-		admitted = c.awaitBodyBudget(b, r, size, giveUpAt)
+		admitted = c.awaitBodyTurn(b, r, size, giveUpAt)
 	}
 	switch {
 	case admitted || r.MayBeOneWay():
 		return nil
-	case b != nil && (size > transport.ChunkSize || b.Appender.Admission.IsCongested()):
+	case b != nil && (size > overload.LargeBody || b.Appender.Admission.IsCongested()):
 		return b.RefuseSend(produce.WorkOf(size))
 	}
-	s.env.Core.Limits.Reach(core.LimitProcessor)
+	s.env.Core.Limits.Reach(overload.LimitProcessor)
 	return grpcx.ErrOverloaded
 }
 
@@ -109,28 +103,23 @@ func (c *Conn) awaitAdmission(b *brokers.Broker, r *sendRequest, size int, giveU
 	}
 }
 
-// awaitBodyBudget reports whether a large body has got its reservation in time.
-func (c *Conn) awaitBodyBudget(b *brokers.Broker, r *sendRequest, size int, giveUpAt time.Time) bool {
+// awaitBodyTurn reports whether a large body has got its turn in time.
+func (c *Conn) awaitBodyTurn(b *brokers.Broker, r *sendRequest, size int, giveUpAt time.Time) bool {
 	c.reader.Flush()
-	budget, n := c.service.largeBodyBudgets[b.Index], min(int64(size), c.service.bodyBudgetSize())
-	if !budget.TryAcquire(n) {
-		if !r.MayBeOneWay() && c.judge(b, r, size, true) == admission.Refuse {
-			return false
-		}
-		c.reader.PrepareToHold()
-		began := time.Now()
-		ctx, cancel := context.WithDeadline(context.Background(), giveUpAt)
-		defer cancel()
-		b.Appender.Admission.HeldBack()
-		err := budget.Acquire(ctx, n)
-		b.Appender.Admission.HeldBack()
-		if c.reader.AddDelay(time.Since(began)); err != nil {
-			return false
-		}
+	bodies := c.service.largeBodies[b.Index]
+	if r.bodyTurn = bodies.TryTurn(int64(size)); r.bodyTurn != nil {
+		return true
 	}
-	release := sync.OnceFunc(func() { budget.Release(n) })
-	r.bodyReservation = &bodyReservation{release, time.AfterFunc(bodyReadTimeout, release)}
-	return true
+	if !r.MayBeOneWay() && c.judge(b, r, size, true) == admission.Refuse {
+		return false
+	}
+	c.reader.PrepareToHold()
+	began := time.Now()
+	b.Appender.Admission.HeldBack()
+	r.bodyTurn = bodies.AwaitTurn(context.Background(), int64(size), giveUpAt)
+	b.Appender.Admission.HeldBack()
+	c.reader.AddDelay(time.Since(began))
+	return r.bodyTurn != nil
 }
 
 var overloadedAnswer = wire.Answer{
@@ -182,23 +171,4 @@ func (r *sendRequest) brokerOfSend() *brokers.Broker {
 // bodyBudgetSize divides half of the memory of requests among the broker groups. A larger body takes a whole budget.
 func (s *Service) bodyBudgetSize() int64 {
 	return min(maxBodyBudget, s.env.Transport.Options().MaxMemory/int64(max(4, 2*len(s.brokers))))
-}
-
-// bodyReservation is a large body's part of the byte budget. Its methods may be called on nil.
-type bodyReservation struct {
-	releaseOnce  func()
-	releaseTimer *time.Timer // calls releaseOnce if the body takes too long
-}
-
-func (p *bodyReservation) bodyArrived() {
-	if p != nil {
-		p.releaseTimer.Reset(bodyStoreTimeout)
-	}
-}
-
-func (p *bodyReservation) release() {
-	if p != nil {
-		p.releaseTimer.Stop()
-		p.releaseOnce()
-	}
 }

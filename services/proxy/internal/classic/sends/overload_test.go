@@ -102,9 +102,9 @@ func TestLargeBodiesWaitForTheByteBudget(t *testing.T) {
 				go func() {
 					if r, err := largeSend(s, "a", size); err == nil {
 						admitted <- time.Now()
-						r.bodyReservation.bodyArrived()
+						r.bodyTurn.BodyArrived()
 						<-time.After(storing)
-						r.bodyReservation.release()
+						r.bodyTurn.End()
 					}
 				}()
 			}
@@ -131,7 +131,7 @@ func TestLargeBodiesForASlowBrokerGroupDelayNoOther(t *testing.T) {
 			if err != nil || time.Since(began) > 0 {
 				t.Errorf("the send for %s: %v after %v", group, err, time.Since(began))
 			}
-			defer r.bodyReservation.release()
+			defer r.bodyTurn.End()
 		}
 	})
 }

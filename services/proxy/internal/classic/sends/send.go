@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -53,7 +54,7 @@ type sendRequest struct {
 	conn             *Conn
 	orderTicket      sendorder.Ticket // orders the send among the sends to its queue
 	clientFirstTryAt time.Time        // when the first try of the send came
-	bodyReservation  *bodyReservation // is set for a large body
+	bodyTurn         *overload.Turn   // is set for a large body
 	isPrepaid        bool             // its bytes and one message were counted in the quota before the body was read
 }
 

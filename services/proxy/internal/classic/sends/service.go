@@ -5,14 +5,13 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendorder"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/clients"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 // Options are the settings of a Service.
@@ -33,9 +32,9 @@ type Service struct {
 	clients       *clients.Service
 	brokers       []*brokers.Broker
 	sendDeadlines sendDeadlines
-	// largeBodyBudgets bound the bytes of the large bodies under way, by the Index of their broker group. Each group
+	// largeBodies bound the bytes of the large bodies under way, by the Index of their broker group. Each group
 	// has its own, so that a slow group delays no other.
-	largeBodyBudgets []*semaphore.Weighted
+	largeBodies []*overload.Bodies
 }
 
 // New makes a service.
@@ -43,7 +42,7 @@ func New(o Options, env *requests.Env, c *clients.Service) *Service {
 	s := &Service{opts: o, env: env, clients: c, brokers: env.Brokers.All()}
 	s.sendDeadlines.clientTimeout = o.ClientSendTimeout
 	for range s.brokers {
-		s.largeBodyBudgets = append(s.largeBodyBudgets, semaphore.NewWeighted(s.bodyBudgetSize()))
+		s.largeBodies = append(s.largeBodies, overload.NewBodies(s.bodyBudgetSize()))
 	}
 	return s
 }

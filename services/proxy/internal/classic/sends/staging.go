@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -53,7 +53,7 @@ func (c *Conn) Serve(f transport.Frame, k *requests.Type, begin func(*requests.R
 		admitted, err = begin(&x.Request)
 	}
 	if !admitted {
-		x.bodyReservation.release()
+		x.bodyTurn.End()
 		return err
 	}
 	c.beginSend(x)
@@ -66,11 +66,11 @@ func (c *Conn) readBody(r *sendRequest) error {
 		r.Refusal = c.admitSend(r, r.BodySize())
 	}
 	wasAdmitted := r.Refusal == nil
-	err := c.reader.ReadBody(&r.Frame, transport.BodyOptions{Pooled: true, Reserved: r.bodyReservation != nil})
+	err := c.reader.ReadBody(&r.Frame, transport.BodyOptions{Pooled: true, Reserved: r.bodyTurn != nil})
 	if wasAdmitted && r.Refusal != nil {
-		c.Env.Core.Limits.Reach(core.LimitSendMemory)
+		c.Env.Core.Limits.Reach(overload.LimitSendMemory)
 	}
-	r.bodyReservation.bodyArrived()
+	r.bodyTurn.BodyArrived()
 	return err
 }
 
@@ -215,7 +215,7 @@ func (x *pendingSend) finish(err error) (mustWrite bool) {
 	x.endSpan(a, err)
 	a = r.Conclude(a, err)
 	defer r.Finish()
-	defer r.bodyReservation.release()
+	defer r.bodyTurn.End()
 	r.orderTicket.End()
 	x.homeOrderTicket.End()
 	if err != nil || r.OneWay() {

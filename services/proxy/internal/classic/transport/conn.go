@@ -5,11 +5,13 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 const (
@@ -29,7 +31,8 @@ const (
 	RequestCost = 8 << 10
 	// ChunkSize bounds one read or write of the socket.
 	ChunkSize = 256 << 10
-	// These bound a connection's unwritten answers. At the first limit its pulls wait, and at the second its reader.
+	// These bound a connection's unwritten answers. At the first limit its pulls wait, so that the answers to its sends
+	// and heartbeats do not queue behind many messages. At the second limit its reader waits.
 	maxUnsentForPulls = 1 << 20
 	maxUnsent         = 16 << 20
 )
@@ -39,6 +42,8 @@ type Conn struct {
 	ID                    uint32 // numbers the connection
 	LocalAddr, RemoteAddr netip.AddrPort
 	RemoteAddrText        string // the client's address as text, or empty
+	// Answers is the connection's share of the memory for answers. It counts every frame until that is written.
+	Answers *overload.Share
 
 	server          *Server
 	account         *Account // nil: its memory counts for no particular broker group
@@ -47,6 +52,7 @@ type Conn struct {
 	closed          chan struct{}
 	close           func()
 	writeStallTimer *time.Timer // closes the connection if a write stalls
+	writtenBytes    atomic.Uint64
 
 	mu              sync.Mutex      // guards the following
 	requestBytes    int64           // taken from the memory budget
@@ -68,9 +74,11 @@ func (s *Server) NewConn(nc net.Conn, account *Account) *Conn {
 	if c.RemoteAddr.IsValid() {
 		c.RemoteAddrText = c.RemoteAddr.String()
 	}
-	setTCPResetOnClose(nc, true)
+	c.Answers = s.opts.Answers.NewShare(c, maxUnsentForPulls)
+	// The process may die. The Java client 4 fails its pulls after a reset, but waits 30 s for them after an orderly end.
+	grpcx.SetResetOnClose(nc, true)
 	c.close = sync.OnceFunc(func() {
-		setTCPResetOnClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
+		grpcx.SetResetOnClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
 		close(c.closed)
 		_ = nc.Close() // The client gets no further answer.
 	})
@@ -87,6 +95,18 @@ func AddrOf(a net.Addr) netip.AddrPort {
 
 // Close ends the connection. It may be called repeatedly, and may block for a connection with TLS.
 func (c *Conn) Close() { c.close() }
+
+// Abort implements overload.Outlet.
+func (c *Conn) Abort() {
+	_ = c.netConn.Close() // The socket is still set to be reset.
+	c.close()
+}
+
+// Progress implements overload.Outlet.
+func (c *Conn) Progress() uint64 { return c.writtenBytes.Load() + grpcx.Acknowledged(c.netConn) }
+
+// String implements overload.Outlet.
+func (c *Conn) String() string { return c.RemoteAddrText }
 
 // Closed returns a channel that Close closes.
 func (c *Conn) Closed() <-chan struct{} { return c.closed }
@@ -111,10 +131,10 @@ func (c *Conn) UsesProxyProtocol() bool {
 func (r *Reader) BeginRequest(f *Frame, t Traits) (admitted bool, _ error) {
 	c := r.conn
 	c.mu.Lock()
-	if c.unsentBytes >= maxUnsent {
+	if !c.takesMoreAnswers() {
 		c.mu.Unlock()
 		r.prepareToBlock()
-		if !c.awaitCondition(c.closed, func() bool { return c.unsentBytes < maxUnsent }) {
+		if !c.awaitCondition(c.closed, c.takesMoreAnswers) {
 			return false, net.ErrClosed
 		}
 		c.mu.Lock()

@@ -1,4 +1,5 @@
-// Package transport reads and writes the frames of classic clients, within one memory budget for all connections.
+// Package transport reads and writes the frames of classic clients. The requests of all connections have one memory
+// budget, and package overload has the budget for answers.
 // It knows no request code. Its caller describes each request by Traits, which is all that draining needs.
 //
 // A request passes Reader.ReadHeader, Reader.ReadBody, Reader.BeginRequest and Conn.FinishRequest. Its answer is queued
@@ -13,8 +14,8 @@
 // # Locks
 //
 // Conn.mu guards a connection's memory, its running requests, its unwritten frames and its state of draining. The pool
-// of workers has a lock of its own. No other lock is taken under either, so callers may hold any of theirs. For the
-// same reason, the function that QueueEncoded calls must not take a lock.
+// of workers has a lock of its own. Only the lock of overload.Answers is taken under Conn.mu, so callers may hold any
+// of theirs. For the same reason, the function that QueueEncoded calls must not take a lock.
 //
 // What this package does not do: it accepts no connection, checks no right, and logs nothing.
 package transport

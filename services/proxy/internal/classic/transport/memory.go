@@ -3,20 +3,17 @@ package transport
 import (
 	"sync/atomic"
 
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 // This file divides the memory of requests. Where several users compete, each may hold only a multiple of what is still
 // free. So one alone gets most of the memory, and those that hang always leave some to the others.
 
-// heldPerFreeByte is that multiple for the connections of one broker group, and for all reads together.
+// heldPerFreeByte is that multiple for the connections of one broker group.
 const heldPerFreeByte = 3
 
-// Account counts the memory that is held for one broker group. The zero value is ready.
-type Account struct {
-	requestBytes atomic.Int64 // the memory of the connections at the group's port
-	readBytes    atomic.Int64 // the memory of the group's reads
-}
+// Account counts the memory of the connections at one broker group's port. The zero value is ready.
+type Account struct{ requestBytes atomic.Int64 }
 
 // UsedMemory returns the bytes that all connections hold.
 func (s *Server) UsedMemory() int64 { return s.usedMemory.Load() }
@@ -29,13 +26,13 @@ func (s *Server) freeMemory() int64 { return s.opts.MaxMemory - s.usedMemory.Loa
 // maxConnMemory is a quarter of the budget, or room for one frame where that is more.
 func (s *Server) maxConnMemory() int64 { return max(s.opts.MaxMemory/4, 2*int64(s.opts.MaxBody)) }
 
-// SendsLackMemory reports whether a further send with a body of that size should wait. Requests other than reads take
-// no more than they leave free, and a connection keeps an eighth of its part for its pulls and heartbeats.
+// SendsLackMemory reports whether a further send with a body of that size should wait. Requests take no more than
+// they leave free, and a connection keeps an eighth of its part for its pulls and heartbeats.
 func (c *Conn) SendsLackMemory(size int) bool {
 	s := c.server
-	held := s.usedMemory.Load() - s.readBytes.Load()
+	held := s.usedMemory.Load()
 	if a := c.account; a != nil {
-		held = a.requestBytes.Load() - a.readBytes.Load()
+		held = a.requestBytes.Load()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,7 +48,7 @@ func (c *Conn) TryChargeMemory(n int) bool {
 		return false
 	}
 	if n > 0 && !c.leavesMemoryToOthers(s.freeMemory()-int64(n)) {
-		s.opts.Limits.Reach(core.LimitRequests)
+		s.opts.Limits.Reach(overload.LimitRequests)
 		return false
 	}
 	c.forceChargeMemory(n)
@@ -85,25 +82,6 @@ func (c *Conn) forceChargeMemory(n int) {
 // chargeSpareMemory is TryChargeMemory for an optional buffer. It leaves most of the budget to requests.
 func (c *Conn) chargeSpareMemory(n int) bool {
 	return c.server.usedMemory.Load()+int64(n) <= c.server.opts.MaxMemory/4 && c.TryChargeMemory(n)
-}
-
-// TryReserveForRead takes n bytes for a read at a broker group, if that leaves enough for sends and for other groups.
-func (c *Conn) TryReserveForRead(a *Account, n int) bool {
-	s := c.server
-	held, free := a.readBytes.Load(), s.freeMemory()-int64(n)
-	if held > 0 && (held > free || s.readBytes.Load() > heldPerFreeByte*free) || !c.TryChargeMemory(n) {
-		return false
-	}
-	a.readBytes.Add(int64(n))
-	s.readBytes.Add(int64(n))
-	return true
-}
-
-// ReleaseRead undoes TryReserveForRead.
-func (c *Conn) ReleaseRead(a *Account, n int) {
-	c.ChargeMemory(-n)
-	a.readBytes.Add(-int64(n))
-	c.server.readBytes.Add(-int64(n))
 }
 
 // ReleaseFrame frees the memory of a frame whose request goes on without it.

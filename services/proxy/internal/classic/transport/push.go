@@ -32,7 +32,7 @@ func (c *Conn) Ask(ctx context.Context, question Frame) (_ Frame, answered bool)
 func (c *Conn) request(code int32, fields map[string]string, body []byte, to chan Frame) (opaque int32, sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unsentBytes >= maxUnsent || syncx.IsClosed(c.closed) {
+	if !c.takesMoreAnswers() || syncx.IsClosed(c.closed) {
 		return 0, false
 	}
 	c.lastOpaque++

@@ -27,7 +27,7 @@ func TestARefusedBodyIsPassedOverExactly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	c := new(Server).NewConn(nc, nil)
+	c := testServer().NewConn(nc, nil)
 	r := c.NewReader()
 	r.open(func() {})
 	defer r.socketReader.readTimeoutTimer.Stop()

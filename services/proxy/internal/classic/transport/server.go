@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
 
 // RequestTimeout bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
@@ -25,18 +25,18 @@ var (
 // Options are the settings of a Server.
 type Options struct {
 	MaxBody   int   // the most bytes in the body of a send
-	MaxMemory int64 // bytes that all connections may hold
+	MaxMemory int64 // bytes that all connections may hold beside their answers
+	Answers   *overload.Answers
 	// MaxReadDelay is how long a frame may wait to be read. The caller refuses one that has waited longer.
 	MaxReadDelay time.Duration
 	// Limits learns when the memory is used up.
-	Limits *core.Limits
+	Limits *overload.Limits
 }
 
 // Server has what all connections share. Its methods may be called concurrently.
 type Server struct {
 	opts              Options
 	usedMemory        atomic.Int64 // the bytes that all connections hold
-	readBytes         atomic.Int64 // the part of these bytes that is reserved for reads
 	workers           workerPool
 	cpuPacer          grpcx.Pacer
 	acceptedConnCount atomic.Uint32

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -32,23 +31,6 @@ func socketOf(nc net.Conn) *socket {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentInSocket)
 	})
 	return &socket{grpcx.RawConnOf(nc), raw}
-}
-
-// setTCPResetOnClose chooses whether the kernel resets the connection when its socket is closed, which the death of the
-// process does too. The Java client 4 fails its pulls after a reset, but waits 30 s for them after an orderly end.
-func setTCPResetOnClose(nc net.Conn, on bool) {
-	if secured, ok := nc.(*tls.Conn); ok {
-		nc = secured.NetConn()
-	}
-	var linger syscall.Linger
-	if on {
-		linger.Onoff = 1
-	}
-	if raw := grpcx.Socket(nc); raw != nil {
-		_ = raw.Control(func(fd uintptr) { // both calls fail only for a socket that is closed already
-			_ = syscall.SetsockoptLinger(int(fd), syscall.SOL_SOCKET, syscall.SO_LINGER, &linger)
-		})
-	}
 }
 
 // discardInput is a read whose bytes the kernel drops without copying them into room.

@@ -33,7 +33,6 @@ type outbox struct {
 	chunkBeingWritten writeChunk   // frames that the writer has taken and not written yet
 	queuedChunks      []writeChunk // frames that are written before the frames in chunkBeingFilled
 	chunkBeingFilled  *[]byte      // frames that the writer has not taken yet
-	unsentBytes       int          // counts the bytes of all unwritten frames
 	writing           bool         // a goroutine is the connection's writer
 }
 
@@ -89,8 +88,7 @@ func (c *Conn) queueLocked(size int, appendFrame func(to []byte) []byte) (mustWr
 
 // addUnsentBytes counts the bytes of a frame. It needs the lock, and reports whether the caller must start the write.
 func (c *Conn) addUnsentBytes(n int) (mustWrite bool) {
-	c.unsentBytes += n
-	c.forceChargeMemory(n)
+	c.Answers.Queued(int64(n))
 	mustWrite, c.writing = !c.writing, true
 	return mustWrite
 }
@@ -119,7 +117,7 @@ func (c *Conn) nextChunk() (next writeChunk) {
 // report of a slave confirms many sends, and a write for each would cost more than the send.
 func (c *Conn) WriteAfterYield() {
 	c.mu.Lock()
-	others := c.runningRequests > 0 && c.unsentBytes < HeaderRoom
+	others := c.runningRequests > 0 && c.Answers.Unwritten() < HeaderRoom
 	c.mu.Unlock()
 	if others {
 		runtime.Gosched()
@@ -169,11 +167,7 @@ func (c *Conn) appendUnsent(list [][]byte) [][]byte {
 }
 
 // hasFullWrite reports whether further answers would not make the next write cheaper.
-func (c *Conn) hasFullWrite() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.unsentBytes >= fullWrite
-}
+func (c *Conn) hasFullWrite() bool { return c.Answers.Unwritten() >= fullWrite }
 
 // write sends what is queued, until there is no more.
 func (c *Conn) write() {
@@ -199,8 +193,10 @@ func (c *Conn) mayHaveUnreadOneWaySends() bool {
 func (c *Conn) advanceWrite(n int) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.forceChargeMemory(-n)
-	c.unsentBytes -= n
+	if n > 0 {
+		c.writtenBytes.Add(uint64(n))
+		c.Answers.Written(int64(n))
+	}
 	for n > len(c.chunkBeingWritten.frames) {
 		n -= len(c.chunkBeingWritten.frames)
 		ReleaseBuffer(c.chunkBeingWritten.buffer)
@@ -215,7 +211,7 @@ func (c *Conn) advanceWrite(n int) []byte {
 	return c.chunkBeingWritten.frames[:min(len(c.chunkBeingWritten.frames), ChunkSize)]
 }
 
-// AwaitRoomForAnswer waits until the client has read most of its answers. It returns false if giveUp is closed first.
-func (c *Conn) AwaitRoomForAnswer(giveUp <-chan struct{}) bool {
-	return c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls })
+// takesMoreAnswers reports whether frames may be queued for which no memory was reserved.
+func (c *Conn) takesMoreAnswers() bool {
+	return c.Answers.Unwritten() < maxUnsent && !c.Answers.IsOverdrawn()
 }

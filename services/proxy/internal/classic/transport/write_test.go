@@ -3,12 +3,17 @@ package transport
 import (
 	"bytes"
 	"io"
+	"log/slog"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
+
+func testServer() *Server {
+	return NewServer(Options{Answers: overload.NewAnswers(64<<20, new(overload.Limits), slog.New(slog.DiscardHandler))})
+}
 
 func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -27,8 +32,7 @@ func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	}
 	defer nc.Close()
 	want := bytes.Repeat([]byte("eleven byte"), 1<<20)
-	c := &Conn{server: new(Server), netConn: nc, socket: socketOf(nc), close: func() {}}
-	c.writeStallTimer = time.NewTimer(IdleTimeout)
+	c := testServer().NewConn(nc, nil)
 	c.queuedChunks = []writeChunk{{frames: want[:5]}, {frames: want[5:]}}
 	c.addUnsentBytes(len(want))
 	c.FlushNonBlocking()
@@ -36,15 +40,15 @@ func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("the client has read other bytes: %v", err)
 	}
-	if c.awaitCondition(nil, func() bool { return !c.writing }); c.requestBytes != 0 {
-		t.Errorf("the connection still holds %d bytes", c.requestBytes)
+	if c.awaitCondition(nil, func() bool { return !c.writing }); c.Answers.Unwritten() != 0 {
+		t.Errorf("the connection still holds %d bytes", c.Answers.Unwritten())
 	}
 }
 
 func TestOneWaySendsAreReadToTheEndAfterAnAnswerHasFailed(t *testing.T) {
 	for _, mayBeOneWay := range []bool{false, true} {
 		nc, client := net.Pipe()
-		c := new(Server).NewConn(nc, nil)
+		c := testServer().NewConn(nc, nil)
 		header := new(frame.Command)
 		c.NewReader().BeginRequest(&Frame{Command: header}, Traits{IsSend: true, MayBeOneWay: mayBeOneWay})
 		client.Close()

@@ -1,4 +1,4 @@
-package core
+package overload
 
 import (
 	"sync/atomic"
@@ -7,32 +7,6 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 )
 
-// Budget is memory that its users count themselves, bytes.
-type Budget struct {
-	most int64
-	used atomic.Int64
-}
-
-// Take reports whether n more bytes may be held.
-func (b *Budget) Take(n int64) bool { return b.takeUpTo(n, b.most) }
-
-func (b *Budget) takeUpTo(n, most int64) bool {
-	if b.used.Add(n) > most {
-		b.used.Add(-n)
-		return false
-	}
-	return true
-}
-
-// Give returns bytes that were taken.
-func (b *Budget) Give(n int64) { b.used.Add(-n) }
-
-// Most returns the size of the budget.
-func (b *Budget) Most() int64 { return b.most }
-
-// withReserve returns an eighth more than Most.
-func (b *Budget) withReserve() int64 { return b.most + b.most/8 }
-
 // Limit is a bound at which the proxy slows or refuses its clients.
 type Limit int
 
@@ -40,7 +14,9 @@ type Limit int
 const (
 	LimitWaiting Limit = iota
 	LimitReceives
-	LimitSlowConsumers
+	LimitAnswers
+	// LimitStalls is reached once for each connection that is ended.
+	LimitStalls
 	LimitRequests
 	// LimitProcessor and LimitSendMemory are reached once for each send that they refuse.
 	LimitProcessor
@@ -48,8 +24,8 @@ const (
 	limitCount
 )
 
-// reportedFor is how long a limit is reported after it was last reached. A slowed client is back sooner.
-const reportedFor = 15 * time.Second
+// ReportedFor is how long a limit is reported after it was last reached. A slowed client is back sooner.
+const ReportedFor = 15 * time.Second
 
 func (l Limit) report() *clusterv1.Limit {
 	const moreMemory = "add proxies, or raise their memory limit"
@@ -62,15 +38,22 @@ func (l Limit) report() *clusterv1.Limit {
 			"receives wait for more subscriptions than maxReceives, so some get their messages late",
 			"add proxies, or raise maxReceives",
 		},
-		LimitSlowConsumers: {"slow consumers hold the memory of the proxy, so it refuses receives", moreMemory},
-		LimitRequests:      {"classic clients hold the memory of the proxy, so it refuses requests", moreMemory},
+		LimitAnswers: {
+			"answers that consumers have not read yet hold the proxy's memory for answers, so large messages wait",
+			"check the links to the consumers; " + moreMemory,
+		},
+		LimitStalls: {
+			"the proxy has closed connections whose clients read nothing, as their answers held its memory",
+			"look for frozen or unreachable consumers; the proxy's log names an address",
+		},
+		LimitRequests: {"classic clients hold the memory of the proxy, so it refuses requests", moreMemory},
 		LimitProcessor: {
 			"the proxy gets more sends than it can carry out in time, and refuses some: its processor is the limit",
 			"give it more CPU, or add proxies",
 		},
 		LimitSendMemory: {"the sends under way hold the memory of the proxy, so it refuses some", moreMemory},
 	}[l]
-	return &clusterv1.Limit{Problem: texts[0], Remedy: texts[1]}
+	return &clusterv1.Limit{Problem: texts[0], Remedy: texts[1], RefusesSends: l >= LimitProcessor}
 }
 
 // Limits knows which limits were reached lately. The zero value is ready.
@@ -85,10 +68,13 @@ func (ls *Limits) Reach(l Limit) {
 	ls.reached[l].Add(1)
 }
 
+// Count returns how often a limit was reached.
+func (ls *Limits) Count(l Limit) int64 { return ls.reached[l].Load() }
+
 // Report describes the limits that were reached lately.
 func (ls *Limits) Report() (all []*clusterv1.Limit) {
 	for l := range limitCount {
-		if time.Since(time.Unix(0, ls.reachedAt[l].Load())) < reportedFor {
+		if time.Since(time.Unix(0, ls.reachedAt[l].Load())) < ReportedFor {
 			all = append(all, l.report())
 		}
 	}

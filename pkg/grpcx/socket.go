@@ -1,0 +1,72 @@
+package grpcx
+
+import (
+	"crypto/tls"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// bare returns the connection below TLS and this package's wrappers.
+func bare(conn net.Conn) net.Conn {
+	switch c := conn.(type) {
+	case *tls.Conn:
+		return bare(c.NetConn())
+	case *peeked:
+		return bare(c.Conn)
+	case balancedConn:
+		return bare(c.Raw())
+	}
+	return conn
+}
+
+// Acknowledged returns how many bytes the peer's system has taken, or 0 where that is not known. On a thin link it
+// grows long before a write returns. A connection of a simulated network says so itself.
+func Acknowledged(conn net.Conn) uint64 {
+	conn = bare(conn)
+	if simulated, ok := conn.(interface{ Acknowledged() uint64 }); ok {
+		return simulated.Acknowledged()
+	}
+	return acknowledgedAtSocket(Socket(conn))
+}
+
+// SetResetOnClose chooses whether the system resets a connection when its socket is closed, which the death of the
+// process does too. A reset drops what the system has not delivered.
+func SetResetOnClose(conn net.Conn, on bool) {
+	seconds := -1
+	if on {
+		seconds = 0
+	}
+	if tcp, ok := bare(conn).(interface{ SetLinger(int) error }); ok {
+		_ = tcp.SetLinger(seconds) // It fails only for a socket that is closed.
+	}
+}
+
+// A socket is asked after each askSocketEvery bytes, and is behind if it holds twice as many. So no read to its end
+// goes unnoticed.
+const askSocketEvery = 16 << 10
+
+// backlog knows since when a connection's reader has been behind its client.
+type backlog struct {
+	unasked int          // counts the bytes since the socket was last asked. Only the reader uses it.
+	since   atomic.Int64 // is in Unix ns, or 0 while the reader keeps up.
+}
+
+func (b *backlog) noteRead(socket syscall.RawConn, n int) {
+	if b.unasked += n; b.unasked < askSocketEvery {
+		return
+	}
+	if b.unasked = 0; unreadAtSocket(socket) < 2*askSocketEvery {
+		b.since.Store(0)
+	} else if b.since.Load() == 0 {
+		b.since.Store(time.Now().UnixNano())
+	}
+}
+
+func (b *backlog) age() time.Duration {
+	if since := b.since.Load(); since != 0 {
+		return time.Since(time.Unix(0, since))
+	}
+	return 0
+}
