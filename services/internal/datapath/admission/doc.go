@@ -7,6 +7,8 @@
 //     that the stage could have carried, and neither does a load whose average is below the capacity.
 //  2. Otherwise the stage is overloaded. The queue is then kept short, so that the admitted sends are confirmed well
 //     within their time, and each sender may use an equal share of it. A light sender stays below that share.
+//     The overload ends when the queue runs empty. Every few seconds the queue may also grow on trial, and stays longer
+//     if no send is refused then.
 //
 // Both rules need the stage's rate, which shows only while work waits for it. Until then everything is admitted. The
 // rate is measured when the stage makes progress, so a stage that stands still, as in a failover, keeps its verdict.

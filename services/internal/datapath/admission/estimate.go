@@ -26,6 +26,9 @@ const (
 	maxPatience = 5 * time.Second
 	// maxExcess bounds the memory of an overload, as time at the stage's rate.
 	maxExcess = maxPatience + time.Second
+	// trialEvery is for how long an overloaded stage keeps its queue short, before it tries whether a longer one takes
+	// all sends.
+	trialEvery = 5 * time.Second
 )
 
 // observation is what a queue has seen in one period. Work is counted in the queue's unit.
@@ -136,6 +139,15 @@ func (e estimate) inTime(underWay int64, timeLeft time.Duration) bool {
 	}
 	rate := e.bestRate() + (e.bestRate()*doubt.Seconds()+float64(e.largest))/e.usual.seconds
 	return float64(underWay-e.largest)+e.excess <= rate*min(timeLeft, maxPatience).Seconds()
+}
+
+// afterDrain returns the estimate when the queue has run empty. Senders that had too much work would not have let that
+// happen, unless the short queue holds hardly more than the floor or a single send.
+func (e estimate) afterDrain(target time.Duration, floor int64) estimate {
+	if e.isKnown() && e.workIn(target) > 2*max(floor, e.largest) {
+		e.excess = 0
+	}
+	return e
 }
 
 // workIn returns the work that a known stage does in a time.

@@ -30,6 +30,8 @@ type Queue struct {
 	began      time.Time   // is the start of the present period.
 	present    observation // is that period so far. Its done is the total at the start.
 	progressAt time.Time
+	// nextTrial is when the queue of the overloaded stage may grow again, until a send is refused even so.
+	nextTrial time.Time
 	// shares has the work that each sender has entered while the queue was watched.
 	shares map[Sender]int64
 }
@@ -79,6 +81,7 @@ func (q *Queue) Judge(r Request) Verdict {
 	defer q.mu.Unlock()
 	underWay := q.underWay()
 	if underWay <= q.floor {
+		q.estimate = q.estimate.afterDrain(q.target, q.floor)
 		q.endPeriodIfDue() // Without work, nothing else would end an overload.
 		return Admit
 	}
@@ -96,13 +99,30 @@ func (q *Queue) Judge(r Request) Verdict {
 	if short := max(q.floor, q.estimate.workIn(min(q.target, r.TimeLeft/2))); !r.LacksMemory || short < limit {
 		limit = short
 	}
-	switch {
+	switch longest := q.estimate.workIn(min(2*q.target, r.TimeLeft*7/10)); {
 	case underWay < limit, own+r.Work <= limit/senders/2:
 		return Admit
-	case !r.LacksMemory && own < limit/senders && underWay < limit+limit/2: // One send may exceed a share.
+	case r.LacksMemory:
+	case own < limit/senders && underWay < max(limit+limit/2, longest): // One send may exceed a share.
+		return Admit
+	case q.admitsOnTrial(underWay+r.Work < longest):
 		return Admit
 	}
 	return Refuse
+}
+
+// admitsOnTrial reports whether an overloaded stage lets its queue grow by a send that fits into the longest one.
+// Senders that repeat a refused send at once look like a far higher load than they are, and only their admission shows
+// that. It needs the lock.
+func (q *Queue) admitsOnTrial(fits bool) bool {
+	now := time.Now()
+	if now.Before(q.nextTrial) {
+		return false
+	}
+	if !fits {
+		q.nextTrial = now.Add(trialEvery)
+	}
+	return fits
 }
 
 // Refused counts the work of a send that was not let in.

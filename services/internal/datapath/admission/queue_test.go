@@ -21,6 +21,8 @@ const (
 type producer struct {
 	size int64
 	load func(seconds float64) float64
+	// threads bounds its sends under way, unless it is 0. A thread whose send is refused repeats it at once.
+	threads, underWay int
 
 	due                            float64
 	offered, refused, late, stored int64 // count the bytes from the scene's judgedFrom on.
@@ -77,13 +79,16 @@ func (s *scene) play(t *testing.T, seed uint64) {
 
 func (s *scene) offer(p *producer, now time.Duration, random *rand.Rand) {
 	for p.due += p.load(now.Seconds()) * capacity * step.Seconds() * (0.5 + random.Float64()); p.due >= float64(p.size); {
-		p.due -= float64(p.size)
+		if p.due -= float64(p.size); p.threads > 0 && p.underWay >= p.threads {
+			continue
+		}
 		s.count(&p.offered, p, now)
 		if s.queue.Judge(admission.Request{Sender: p, Work: p.size, TimeLeft: timeout}) == admission.Refuse {
 			s.queue.Refused(p.size)
 			s.count(&p.refused, p, now)
 			continue
 		}
+		p.underWay++
 		s.waiting = append(s.waiting, send{p, s.queue.Enter(p, p.size), now, float64(p.size)})
 	}
 }
@@ -99,6 +104,7 @@ func (s *scene) work(now time.Duration) {
 		first := &s.waiting[0]
 		if now-first.at+s.delay > timeout {
 			s.queue.Leave(first.entry, admission.Late)
+			first.from.underWay--
 			s.count(&first.from.late, first.from, first.at)
 			continue
 		}
@@ -111,6 +117,7 @@ func (s *scene) work(now time.Duration) {
 	for ; len(s.answered) > 0 && s.answered[0].left <= now.Seconds(); s.answered = s.answered[1:] {
 		first := s.answered[0]
 		s.queue.Leave(first.entry, admission.Done)
+		first.from.underWay--
 		s.queue.Progressed()
 		if s.count(&first.from.stored, first.from, first.at); first.at >= s.judgedFrom {
 			first.from.slowest = max(first.from.slowest, now-first.at)
@@ -196,6 +203,31 @@ func TestABurstIsAdmittedAgainAfterAnOverload(t *testing.T) {
 				t.Errorf("%+v; congested: %v", *p, s.queue.IsCongested())
 			}
 		})
+	}
+}
+
+// Their repeats look like a load that is many times too high.
+func TestThreadsThatRepeatRefusedSendsDoNotKeepAnOverloadAlive(t *testing.T) {
+	const size = 100 << 10
+	for name, c := range map[string]struct {
+		waitOfThreads time.Duration
+		threadsBegin  float64
+		judgedFrom    time.Duration
+	}{
+		"after the overload":       {2200 * time.Millisecond, 11.5, 11500 * time.Millisecond},
+		"from within the overload": {1600 * time.Millisecond, 5, 16 * time.Second},
+	} {
+		threads := &producer{
+			size: size, load: during(c.threadsBegin, 30, 50, 0), threads: int(capacity * c.waitOfThreads.Seconds() / size),
+		}
+		flood := &producer{size: size, load: during(0, 10, 3, 0)}
+		s := &scene{
+			producers: []*producer{threads, flood}, speed: steady(1), delay: 150 * time.Millisecond,
+			judgedFrom: c.judgedFrom, lasts: 30 * time.Second,
+		}
+		if s.play(t, 1); threads.stored != threads.offered || threads.stored == 0 {
+			t.Errorf("%s: %+v", name, *threads)
+		}
 	}
 }
 
