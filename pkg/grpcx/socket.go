@@ -43,8 +43,7 @@ func SetResetOnClose(conn net.Conn, on bool) {
 	}
 }
 
-// A socket is asked after each askSocketEvery bytes, and is behind if it holds twice as many. So no read to its end
-// goes unnoticed.
+// askSocketEvery is after how many bytes a reader that keeps up asks whether its socket holds as many more.
 const askSocketEvery = 16 << 10
 
 // backlog knows since when a connection's reader has been behind its client.
@@ -53,14 +52,17 @@ type backlog struct {
 	since   atomic.Int64 // is in Unix ns, or 0 while the reader keeps up.
 }
 
+// noteRead ends a backlog only at an empty socket. A short queue there may stand before a long one at the client.
 func (b *backlog) noteRead(socket syscall.RawConn, n int) {
-	if b.unasked += n; b.unasked < askSocketEvery {
-		return
-	}
-	if b.unasked = 0; unreadAtSocket(socket) < 2*askSocketEvery {
-		b.since.Store(0)
-	} else if b.since.Load() == 0 {
-		b.since.Store(time.Now().UnixNano())
+	switch b.unasked += n; {
+	case b.since.Load() != 0:
+		if unreadAtSocket(socket) == 0 {
+			b.since.Store(0)
+		}
+	case b.unasked >= askSocketEvery:
+		if b.unasked = 0; unreadAtSocket(socket) >= askSocketEvery {
+			b.since.Store(time.Now().UnixNano())
+		}
 	}
 }
 

@@ -75,11 +75,10 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	}
 	g.waiting.Progressed() // The processor never stands still, even if new calls leave it no time for their handlers.
 	now, timeLeft := time.Now(), timeToStart(ctx)
-	if g.isRefusing(now) { // The deadline counts from now, although the call may have waited in its socket.
-		timeLeft -= g.backlog(c.Connection)
-	}
+	// The deadline counts from now, although the call may have waited in its socket.
+	startBy := now.Add(timeLeft - g.backlog(c.Connection))
 	r := admission.Request{Sender: c, Work: 1, TimeLeft: min(timeLeft, maxCallsTime)}
-	if timeLeft <= 0 || g.waiting.Judge(r) == admission.Refuse {
+	if g.isTooLate(startBy, now) || g.waiting.Judge(r) == admission.Refuse {
 		g.waiting.Refused(1)
 		return ctx, g.refuseForProcessor(now)
 	}
@@ -88,7 +87,7 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	call := g.begin(c)
 	call.joinQueue()
 	call.claim = context.AfterFunc(ctx, func() { call.end(ctx) })
-	if call.startBy = now.Add(timeLeft * 5 / 4); g.isRefusing(now) { // The few admitted calls cannot crowd the scheduler.
+	if call.startBy = startBy; g.isRefusing(now) { // The few admitted calls cannot crowd the scheduler.
 		return grpcx.WithoutPacing(context.WithValue(ctx, sendCallKey{}, call)), nil
 	}
 	return context.WithValue(ctx, sendCallKey{}, call), nil
@@ -112,6 +111,12 @@ func (g *SendGate) hasMemory(c *connection, more int64) bool {
 
 func (g *SendGate) isRefusing(now time.Time) bool {
 	return now.UnixNano()-g.refusedAt.Load() < int64(time.Second)
+}
+
+// isTooLate reports whether a call has missed its time to start, and would now be stored in vain. Unless the process
+// is overloaded, the rest of the call's time may still do.
+func (g *SendGate) isTooLate(startBy, now time.Time) bool {
+	return !startBy.IsZero() && now.After(startBy) && g.isRefusing(now)
 }
 
 func (g *SendGate) refuseForProcessor(now time.Time) error {
@@ -249,7 +254,7 @@ func (c *sendCall) intercept(
 ) (any, error) {
 	return c.outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
 		switch {
-		case c.isTooLate():
+		case c.gate.isTooLate(c.startBy, time.Now()):
 			c.leaveQueue(admission.Late)
 			return nil, c.gate.refuseForProcessor(time.Now())
 		case ctx.Err() != nil:
@@ -259,16 +264,6 @@ func (c *sendCall) intercept(
 		}
 		return handler(ctx, req)
 	})
-}
-
-// isTooLate reports whether an overloaded process has kept the call waiting for most of its time. Such calls were
-// admitted before the overload showed, and would now be stored in vain.
-func (c *sendCall) isTooLate() bool {
-	if c.startBy.IsZero() {
-		return false
-	}
-	now := time.Now()
-	return now.After(c.startBy) && c.gate.isRefusing(now)
 }
 
 func (c *sendCall) end(ctx context.Context) {

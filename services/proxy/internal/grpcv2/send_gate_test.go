@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 )
@@ -211,4 +212,26 @@ func TestSlowUploadsOfLargeMessagesKeepNoSmallSendOut(t *testing.T) {
 		}
 		s.calls.Wait()
 	})
+}
+
+func TestAnOverloadedProxyStoresNoCallThatHasWaitedInItsSocket(t *testing.T) {
+	for _, c := range []struct {
+		backlog    time.Duration
+		overloaded bool
+		want       codes.Code
+	}{{time.Second, true, codes.OK}, {2 * time.Second, true, codes.ResourceExhausted}, {time.Minute, false, codes.OK}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newGatedServer(t, 1<<30, func() { <-time.After(time.Millisecond) }, func() {})
+			for range 2 * minWaitingCalls {
+				s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName)
+			}
+			if s.gate.backlog = func(*grpcx.Connection) time.Duration { return c.backlog }; c.overloaded {
+				_ = s.gate.refuseForProcessor(time.Now())
+			}
+			if got := s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName); got != c.want {
+				t.Errorf("%+v: the call gets %v", c, got)
+			}
+			s.calls.Wait()
+		})
+	}
 }
