@@ -66,7 +66,7 @@ type ServerOptions struct {
 	Log        *slog.Logger // nil: none
 	MaxMessage int          // bytes of an encoded message in either direction; 0: DefaultMaxMessage
 	// LargeRequests and LargeReplies list, by full name, the unary methods with large requests or replies. Under a
-	// memory limit (GOMEMLIMIT) only as many run as there is memory for; the others wait, or get ErrNoMemory.
+	// memory limit only as many run as there is memory for; the others wait, or get ErrNoMemory.
 	LargeRequests, LargeReplies []string
 	// PacedService is the full name of the service whose calls pass a Pacer; empty: none do.
 	PacedService string
