@@ -40,6 +40,9 @@ type conn struct {
 	sentInTurn int           // bytes
 	nextTurn   time.Time     // when the link's buffer has room for it again
 	writeWaits chan struct{} // is closed when the Write that waits for its turn goes on; nil: none waits
+
+	unread        int           // bytes that it has sent, and that the peer has not read
+	windowChanged chan struct{} // wakes the Write that waits for room; nil: none waits
 }
 
 func (c *conn) host() *Host { return c.owner.host }
@@ -71,8 +74,9 @@ func (c *conn) UnansweredTime() time.Duration {
 	return time.Since(c.severedAt)
 }
 
-// arm sets the timer of a waiting Read.
+// arm wakes a Write that waits for room, and sets the timer of a waiting Read.
 func (c *conn) arm() {
+	c.wakeWrite()
 	if !c.reading {
 		return
 	}
@@ -137,9 +141,11 @@ func (c *conn) take(b []byte) (n int) {
 		copied := copy(b[n:], c.in[0].data)
 		n += copied
 		if c.in[0].data = c.in[0].data[copied:]; len(c.in[0].data) == 0 {
-			c.in = c.in[1:]
+			c.in[0], c.in = segment{}, c.in[1:]
 		}
 	}
+	c.peer.unread -= n
+	c.peer.wakeWrite()
 	return n
 }
 
@@ -188,13 +194,15 @@ func (c *conn) Write(b []byte) (n int, _ error) {
 			return n, c.failWrite(os.NewSyscallError("write", syscall.EPIPE))
 		case c.peer.host().off:
 			c.unanswered, n = true, len(b)
-		case c.peer.closed:
+		case n < len(b) && c.room(1) == 0:
+			c.awaitRoom()
+		case c.peer.closed && (c.link().Window == 0 || c.receives()):
 			c.reset(c.peer.host().arrival(c.host()).Add(c.link().RoundTrip / 2))
 			n = len(b)
 		case !c.nextTurn.IsZero() && !passed(c.nextTurn):
 			c.awaitTurn()
 		case n < len(b):
-			size := c.occupyLink(len(b) - n)
+			size := c.occupyLink(c.room(len(b) - n))
 			c.send(slices.Clone(b[n : n+size]))
 			n += size
 		}
@@ -205,6 +213,7 @@ func (c *conn) Write(b []byte) (n int, _ error) {
 }
 
 func (c *conn) send(data []byte) {
+	c.unread += len(data)
 	if tap := c.host().net.tap; tap != nil && data != nil {
 		tap(c.local, c.remote, data)
 	}
@@ -247,6 +256,7 @@ func (c *conn) close() {
 	c.end()
 	c.closed, c.in = true, nil
 	c.arm()
+	c.peer.wakeWrite()
 	n := c.host().net
 	n.conns = slices.DeleteFunc(n.conns, func(other *conn) bool { return other == c })
 }

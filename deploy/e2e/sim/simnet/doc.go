@@ -5,10 +5,10 @@
 // power closes them in silence: their peers get a reset only when the host is back.
 //
 // A Path gives two hosts a round trip, which a dial takes too, and a rate. Their connections share the rate and a
-// buffer, and take turns when that is full.
+// buffer, and take turns when that is full. With a window, a Write also waits for a reader that lags behind.
 //
 // Addresses are from 192.0.2.0/24, the range for documentation. None is ever given to the kernel.
 //
-// What this package does not do: it has no windows, so a Write waits neither for a reader nor for a cut link. It
-// resolves no names. A connection does not time out by itself, and takes one Read at a time.
+// What this package does not do: a read opens the window at once, without a round trip. It resolves no names. A
+// connection does not time out by itself, and takes one Read at a time.
 package simnet

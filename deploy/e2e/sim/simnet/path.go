@@ -14,6 +14,9 @@ type Path struct {
 	// Buffer is how many bytes may wait for the link before a Write waits too; 0: a Write never waits.
 	// Without the runtime of package replay, the clock stops if that Write holds a mutex that another goroutine wants.
 	Buffer int
+	// Window is how many bytes of a connection may be unread before its Write waits, also while the link is cut; 0: any
+	// number. The remark on the clock applies too.
+	Window int
 }
 
 // SetPath sets both directions between h and another host, also for the connections that exist.
@@ -67,10 +70,48 @@ func (c *conn) occupyLink(bytes int) int {
 
 // awaitTurn gives up the lock until the connection may send again, or until its deadline.
 func (c *conn) awaitTurn() {
-	wait, done := time.Until(earlier(c.nextTurn, c.writeBy)), make(chan struct{})
+	wait := time.Until(earlier(c.nextTurn, c.writeBy))
+	c.pauseWrite(func() { time.Sleep(wait) })
+}
+
+// room returns how many of some bytes fit into the window. Only a working link can tell that the peer has closed.
+func (c *conn) room(bytes int) int {
+	if window := c.link().Window; window > 0 && (!c.peer.closed || !c.receives()) {
+		return min(bytes, max(window-c.unread, 0))
+	}
+	return bytes
+}
+
+// awaitRoom gives up the lock until something may have changed, or until the connection's deadline.
+func (c *conn) awaitRoom() {
+	var deadline <-chan time.Time
+	if !c.writeBy.IsZero() {
+		deadline = time.After(time.Until(c.writeBy))
+	}
+	changed := make(chan struct{})
+	c.windowChanged = changed
+	c.pauseWrite(func() {
+		select {
+		case <-changed:
+		case <-deadline:
+		}
+	})
+}
+
+// wakeWrite lets a Write that waits for room look again.
+func (c *conn) wakeWrite() {
+	if c.windowChanged != nil {
+		close(c.windowChanged)
+		c.windowChanged = nil
+	}
+}
+
+// pauseWrite calls wait without the lock, while other writes stay behind this one.
+func (c *conn) pauseWrite(wait func()) {
+	done := make(chan struct{})
 	c.writeWaits = done
 	c.host().net.mu.Unlock()
-	time.Sleep(wait)
+	wait()
 	c.host().net.mu.Lock()
 	c.writeWaits = nil
 	close(done)

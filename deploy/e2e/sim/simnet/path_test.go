@@ -2,6 +2,7 @@ package simnet
 
 import (
 	"io"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -61,5 +62,31 @@ func TestWritesThatWaitKeepTheirBytesTogetherAndTheirDeadline(t *testing.T) {
 		n, err := p.dialed.Write([]byte(second))
 		p.want(err, os.ErrDeadlineExceeded)
 		p.read(p.accepted, time.Second, first+second[:n], os.ErrDeadlineExceeded)
+	})
+}
+
+func TestAWriteWaitsForItsReaderWhenTheWindowIsFull(t *testing.T) {
+	withPair(t, func(p pair) {
+		p.client.host.SetPath(p.server.host, Path{Window: 4})
+		p.want(p.accepted.SetWriteDeadline(time.Now().Add(time.Second)), nil)
+		n, err := p.accepted.Write([]byte("abcdef"))
+		if p.want(err, os.ErrDeadlineExceeded); n != 4 {
+			p.Errorf("%d bytes were written", n)
+		}
+		p.want(p.accepted.SetWriteDeadline(time.Time{}), nil)
+		go p.write(p.accepted, "efghijkl")
+		p.read(p.dialed, time.Second, "abcdefghijkl", os.ErrDeadlineExceeded)
+		time.AfterFunc(time.Second, func() { _ = p.accepted.Close() })
+		_, err = p.accepted.Write([]byte("never read"))
+		p.want(err, net.ErrClosed)
+	})
+}
+
+func TestACutLinkHidesFromAWriteThatThePeerHasClosed(t *testing.T) {
+	withPair(t, func(p pair) {
+		p.client.host.SetPath(p.server.host, Path{Window: 4})
+		time.AfterFunc(time.Minute, p.client.host.Cut(p.server.host))
+		p.want(p.dialed.Close(), nil)
+		p.takes(time.Minute, time.Minute, func() { p.write(p.accepted, "abcdef") })
 	})
 }
