@@ -1,5 +1,7 @@
 package replay
 
+import "runtime"
+
 // runtimeHooks are the functions that the overlay adds to the runtime.
 type runtimeHooks struct {
 	follow     func(seed uint64)
@@ -28,6 +30,11 @@ type Process interface {
 	HoldUp(onceIn uint64)
 	// SetClock makes the wall clock of the process jump, so that it is wrong by that much. Its timers stay right.
 	SetClock(secondsAhead int64)
+	// LimitHeap sets what debug.SetMemoryLimit reports to the process. The collector does not obey it.
+	LimitHeap(bytes int64)
+	// LiveHeap collects the garbage, and returns the samples of what the process has allocated since LimitHeap. Their
+	// first frame is no address. They differ between two runs of a seed, so they must not decide its history.
+	LiveHeap() []runtime.MemProfileRecord
 }
 
 // NewProcess returns a process without goroutines.
@@ -41,6 +48,8 @@ func NewProcess() Process {
 // unheld is a process on the unchanged runtime.
 type unheld struct{}
 
-func (unheld) Enter()         {}
-func (unheld) HoldUp(uint64)  {}
-func (unheld) SetClock(int64) {}
+func (unheld) Enter()                               {}
+func (unheld) HoldUp(uint64)                        {}
+func (unheld) SetClock(int64)                       {}
+func (unheld) LimitHeap(int64)                      {}
+func (unheld) LiveHeap() []runtime.MemProfileRecord { return nil }

@@ -71,6 +71,18 @@ var clockEdits = []edit{
 	{"time/time.go", "mono -= startNano", "if !runtimeIsBubbled() { § }"},
 }
 
+// heapEdits give a process a memory limit of its own, and mark its allocations in the heap profile.
+var heapEdits = []edit{
+	{
+		"runtime/mgcpacer.go", "func setMemoryLimit(in int64) (out int64) {",
+		"§ if p := replayLimited(); p != nil && in < 0 { return p.heapLimit };",
+	},
+	{
+		"runtime/mprof.go", "b := stkbucket(memProfile, size, mp.profStack[:nstk], true)",
+		"if p := replayLimited(); p != nil { mp.profStack[0] = p.heapMark }; §",
+	},
+}
+
 // speedEdits spare the goroutine of each gRPC call the growth of its stack, which took a twelfth of a run.
 var speedEdits = []edit{
 	{"runtime/stack.go", "uint32(round2(int32(avg)))", "max(§, 32<<10)"},

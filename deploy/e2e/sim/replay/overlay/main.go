@@ -75,7 +75,7 @@ func changedSources(src string) map[string]string {
 			files[path] = changed
 		}
 	}
-	for _, e := range slices.Concat(turnEdits, chanceEdits, processEdits, clockEdits, speedEdits) {
+	for _, e := range slices.Concat(turnEdits, chanceEdits, processEdits, clockEdits, heapEdits, speedEdits) {
 		path := filepath.Join(src, e.file)
 		if files[path] == "" {
 			files[path] = string(must.Get(os.ReadFile(path)))
