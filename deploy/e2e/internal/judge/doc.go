@@ -20,6 +20,8 @@
 //   - delayed and transactional messages (`scale`, `failover`, `interop`): lost, early, stored twice, uncommitted.
 //   - the answers to the sends of an overload or of bursts (sim): the confirmed share of the capacity, the light
 //     producer's and the consumer's service, needless refusals; lost, stored twice, stored although refused as busy.
+//   - what a crowd of slow consumers and the healthy clients beside it have got, and the proxy's heap (sim): failed
+//     requests, late or skipped messages, needless closes, too much memory.
 //   - the one-way sends of an account over its quota, and their queues (sim): lost, stored twice, not slowed down.
 //   - all events of a cluster (sim): the checks that package sim lists.
 //

@@ -72,10 +72,15 @@ const (
 	Noticed Check = "noticed"
 	// Collapse: an overloaded broker group confirms too little of what it could carry.
 	Collapse Check = "collapse"
-	// CrowdedOut: a light producer is not served beside the producers that cause an overload.
+	// CrowdedOut: a light producer is not served beside the producers that cause an overload. Or a request
+	// of a healthy client fails beside a crowd.
 	CrowdedOut Check = "crowded-out"
 	// NeedlessRefusal: a send is refused as busy, although the load is below the capacity on average.
 	NeedlessRefusal Check = "needless-refusal"
+	// NeedlessClose: a proxy has closed the connection of a consumer that was reading, however slowly.
+	NeedlessClose Check = "needless-close"
+	// OverMemory: a proxy's process holds more than its memory limit.
+	OverMemory Check = "over-memory"
 	// OverQuota: more sends of an account are stored than its quota allows.
 	OverQuota Check = "over-quota"
 	// NeedlessElection: a broker group has begun more epochs than a single fault or planned step explains.
