@@ -26,11 +26,13 @@ may-mount = $$([ $$(id -u) = 0 ] || ! unshare -Urm true 2>/dev/null || echo unsh
 ##@ The simulation
 
 REPLAY ?= 1
+loads   = $(if $(FAULTS)$(OVERLOAD)$(CROWD)$(filter 0,$(REPLAY)),0,mixed)
 
 # The same command resumes an interrupted run.
 # Variables: SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby,5x3 FORM=broker,services DURATION=10m
-#   FAULTS=kill,hang ORDINARY=1 DISTANCE=far OVERLOAD=1 FORCED=1 TWICE=1 REPLAY=0
-# OVERLOAD=1 plays only overload runs, and OVERLOAD=0 none. Otherwise one run in five is one, unless FAULTS is set.
+#   FAULTS=kill,hang ORDINARY=1 DISTANCE=far OVERLOAD=1 CROWD=1 FORCED=1 TWICE=1 REPLAY=0
+# OVERLOAD=1 plays only overload runs, and CROWD=1 only crowd runs. One run in five is of each kind, unless FAULTS,
+# OVERLOAD or CROWD is set.
 # The changed runtime has all packages compiled anew.
 .PHONY: simulate
 simulate: ## Run whole clusters under faults on a simulated network, disks and clock.
@@ -40,7 +42,7 @@ simulate: ## Run whole clusters under faults on a simulated network, disks and c
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
 	  $(if $(filter 1,$(ORDINARY)),-ordinary) -distance $(or $(DISTANCE),mixed) \
-	  -overload $(or $(OVERLOAD),$(if $(FAULTS)$(filter 0,$(REPLAY)),0,mixed))
+	  -overload $(or $(OVERLOAD),$(loads)) -crowd $(or $(CROWD),$(loads))
 
 # It then adds a broker group, and takes 10 minutes in all.
 # Variables: BROKERS=1,5,20 TOPICS=1000

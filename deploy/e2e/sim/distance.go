@@ -164,8 +164,9 @@ func (c conditions) pathBetween(a, b site) simnet.Path {
 }
 
 // layPaths connects the machines and the clients. It is called again whenever a machine has got another host.
-func (r *run) layPaths() {
-	c := r.conditions
+func (r *run) layPaths() { r.layPathsOf(r.conditions) }
+
+func (r *run) layPathsOf(c conditions) {
 	if !c.far {
 		return
 	}

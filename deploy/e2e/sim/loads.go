@@ -42,6 +42,8 @@ func (r *run) playLoads(ctx context.Context) bool {
 	switch {
 	case r.Overload:
 		steps = r.overload.steps()
+	case r.Crowd:
+		steps = []step{{crowdTopic, (*episode).playCrowd}}
 	case r.conditions.far && (r.Ordinary || !r.world.Retention.Removes()) && !r.world.Quota:
 		steps = []step{{rushTopic, (*episode).rush}, {backlogTopic, (*episode).readBacklog}}
 	}

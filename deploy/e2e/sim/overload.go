@@ -37,12 +37,25 @@ const (
 // The bottlenecks have the names by which a status must call them.
 const linkLimit, diskLimit = "link", "disk"
 
-// IsOverloadRun reports whether a series that mixes its runs plays this one with an overload. The combinations of
-// layout and form take turns, from a place that the seed chooses.
+// IsOverloadRun reports whether a series that mixes its runs plays this one with an overload.
 func IsOverloadRun(seed uint64, layout string, form world.Form) bool {
+	return turnOf(seed, layout, form) == 0
+}
+
+// IsCrowdRun is IsOverloadRun for a crowd.
+func IsCrowdRun(seed uint64, layout string, form world.Form) bool {
+	return turnOf(seed, layout, form) == 1
+}
+
+// turnOf lets the combinations of layout and form take turns, from a place that the seed chooses. A layout with many
+// broker groups has no turn.
+func turnOf(seed uint64, layout string, form world.Form) int {
 	i := slices.IndexFunc(world.Layouts(), func(l world.Layout) bool { return l.Name == layout })
+	if i < 0 {
+		return -1
+	}
 	place := i*len(world.Forms()) + slices.Index(world.Forms(), form)
-	return i >= 0 && (place+rand.New(rand.NewPCG(seed, 1)).IntN(overloadOnceIn))%overloadOnceIn == 0
+	return (place + rand.New(rand.NewPCG(seed, 1)).IntN(overloadOnceIn)) % overloadOnceIn
 }
 
 // overloadPlan is what the seed has chosen for an overload run.

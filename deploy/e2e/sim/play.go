@@ -38,6 +38,8 @@ type Options struct {
 	Brief bool
 	// Overload ends the run with loads that a link or the disks cannot carry.
 	Overload bool
+	// Crowd ends the run with hundreds of consumers that do not take their answers, and with uploads on a thin link.
+	Crowd bool
 	// Faults names the kinds of faults, or the steps of an ordinary day, that are played; empty: all.
 	Faults []string
 	// AtOnce limits the faults of an episode; 0: four.
@@ -60,6 +62,8 @@ type run struct {
 	conditions conditions
 	// overload is nil unless this is an overload run.
 	overload *overloadPlan
+	// crowd is nil unless this is a crowd run.
+	crowd *crowdPlan
 	// disasters are those that the run may play. The one whose turn is next comes first.
 	disasters []disaster
 	// longArchive says that the run has an archive, and is at least a longRun.
@@ -161,7 +165,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	if o.Ordinary {
 		cluster.Named, cluster.LocalRoutes, cluster.Spans, cluster.WitnessSync = true, false, nil, 0
 	}
-	if err := r.planOverload(&cluster, stream.Sum64()); err != nil {
+	if err := errors.Join(r.planOverload(&cluster, stream.Sum64()), r.planCrowd(&cluster, stream.Sum64())); err != nil {
 		return nil, err
 	}
 	r.world = world.New(cluster)

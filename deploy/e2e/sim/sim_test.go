@@ -26,6 +26,7 @@ var (
 	ordinary   = flag.Bool("ordinary", false, "play an ordinary day, whose steps -faults names")
 	brief      = flag.Bool("brief", false, "shorten the waits for clients on an ordinary day")
 	overload   = flag.Bool("overload", false, "end the run with an overload")
+	crowd      = flag.Bool("crowd", false, "end the run with a crowd")
 	resultFile = flag.String("result", "", "a file for the result, as JSON")
 )
 
@@ -82,7 +83,7 @@ func TestSeed(t *testing.T) {
 		t.Skip("it needs -seed")
 	}
 	o := Options{Seed: *seed, Duration: *duration, Ordinary: *ordinary, Brief: *brief, Timeline: os.Stdout}
-	o.Overload = *overload
+	o.Overload, o.Crowd = *overload, *crowd
 	o.Faults = strings.FieldsFunc(*faultNames, func(r rune) bool { return r == ',' })
 	var err error
 	if o.Distance, err = FindDistance(*distance); err != nil {

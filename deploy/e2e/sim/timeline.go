@@ -30,6 +30,8 @@ type Result struct {
 	Disturbed int
 	// Forced counts the forced promotions that have replaced a master without a handover.
 	Forced int
+	// PeakHeap is the most bytes that were live in the process of a crowd's proxy. It is no part of the history.
+	PeakHeap int64
 	// Abandoned says that a fault has made a process exit before its goroutines had ended.
 	Abandoned bool
 	// Digest is a hash of all lines of the timeline. Two runs with the same history have the same digest.
@@ -102,6 +104,12 @@ func (t *timeline) countForced() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.result.Forced++
+}
+
+func (t *timeline) notePeakHeap(bytes int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.result.PeakHeap = bytes
 }
 
 func (t *timeline) report(findings ...judge.Finding) {

@@ -22,7 +22,8 @@
 // RollOut gives the gRPC groups a wider filter, member by member. Every other message then has the new tag.
 //
 // Rush, ReadBacklog, Offer and SendOneWay are short, heavy loads with topics of their own. They keep what they see out
-// of the history. The classic clients of Offer read their routes each second.
+// of the history. The classic clients of Offer read their routes each second. A Site has the clients of a crowd
+// run, whose classic members divide their queues once, and whose gRPC members acknowledge a batch in one call.
 //
 // What this package does not do: it leaves out the waits of real clients that no server can shorten. These are gRPC's
 // long pauses between attempts to connect, its wait for a frozen address, and the lock that the classic Go client holds

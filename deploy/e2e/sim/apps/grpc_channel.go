@@ -32,6 +32,8 @@ type channel struct {
 	addresses []resolver.Address
 	// balanced makes it leave a silent proxy by itself, as a balancer does.
 	balanced bool
+	// window is that of HTTP/2; 0: it begins at 64 KiB and grows with the link, as in Go.
+	window int32
 	// relayed makes each call on a connection of its own.
 	relayed      bool
 	blockedUntil atomic.Pointer[time.Time] // see block
@@ -73,6 +75,9 @@ func (ch *channel) open() *grpc.ClientConn {
 	if ch.balanced {
 		probes := keepalive.ClientParameters{Time: probeInterval, Timeout: requestTimeout, PermitWithoutStream: true}
 		options = append(options, grpc.WithKeepaliveParams(probes))
+	}
+	if ch.window > 0 {
+		options = append(options, grpc.WithStaticStreamWindowSize(ch.window), grpc.WithStaticConnWindowSize(ch.window))
 	}
 	conn, err := grpc.NewClient("list:///proxies", options...)
 	if err != nil {

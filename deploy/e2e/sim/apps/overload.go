@@ -113,33 +113,42 @@ func (o *offering) produce(ctx context.Context, a *Apps, place int, s Sender, is
 		topic = o.LightTopic
 	}
 	c := client{Apps: a, name: fmt.Sprint(topic, "-", place)}
-	open := c.openGRPCSender
-	if s.Classic {
-		open = c.openClassicSender
-	}
-	run, send := open(topic)
+	run, send := c.openSender(topic, s)
 	runUntil(ctx, run, func() {
 		var all sync.WaitGroup
 		defer all.Wait()
 		for n, at := range o.schedule(place, s, isLight) {
 			time.Sleep(time.Until(o.begins.Add(at)))
 			all.Go(func() {
-				// A context keeps its children in a map. With the runtime of package replay, a map that has over 7,000
-				// addresses as keys grows until the memory is full.
-				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
-				defer cancel()
-				id := fmt.Sprint(c.name, "-", n)
-				sent := judge.LoadSend{ID: id, Bytes: s.Size + recordBytes, Light: isLight, Sent: time.Now(), Answer: "OK"}
-				isBusy, err := send(ctx, id, append([]byte(id), padding[len(id):]...))
-				if sent.Answered, sent.Confirmed, sent.Busy = time.Now(), err == nil, isBusy; err != nil {
-					sent.Answer = err.Error()
-				}
+				sent := send.try(ctx, fmt.Sprint(c.name, "-", n), padding)
+				sent.Light = isLight
 				o.mu.Lock()
 				defer o.mu.Unlock()
 				o.sends = append(o.sends, sent)
 			})
 		}
 	})
+}
+
+// try sends a message whose body is the padding, with the id at its beginning.
+func (send sendFunc) try(ctx context.Context, id string, padding []byte) judge.LoadSend {
+	// A context keeps its children in a map. With the runtime of package replay, a map that has over 7,000 addresses as
+	// keys grows until the memory is full.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
+	defer cancel()
+	sent := judge.LoadSend{ID: id, Bytes: len(padding) + recordBytes, Sent: time.Now(), Answer: "OK"}
+	isBusy, err := send(ctx, id, append([]byte(id), padding[len(id):]...))
+	if sent.Answered, sent.Confirmed, sent.Busy = time.Now(), err == nil, isBusy; err != nil {
+		sent.Answer = err.Error()
+	}
+	return sent
+}
+
+func (c client) openSender(topic string, s Sender) (run func(context.Context), _ sendFunc) {
+	if s.Classic {
+		return c.openClassicSender(topic)
+	}
+	return c.openGRPCSender(topic)
 }
 
 func (c client) openGRPCSender(topic string) (run func(context.Context), _ sendFunc) {
@@ -208,24 +217,34 @@ func (o *offering) consume(ctx context.Context, a *Apps) {
 		defer all.Wait()
 		time.Sleep(time.Until(o.begins))
 		for _, q := range c.routeOf(ctx, o.Topic).queues(o.Topic, permRead) {
-			all.Go(func() {
-				for h, next := (&heldQueue{queue: q}), int64(0); ctx.Err() == nil; h.advance(next) {
-					answer, err := c.call(ctx, q.Broker, c.pullRequest(h, next))
-					if err == nil && answer.Code != pullRetry && answer.Code != pullNotFound {
-						next, err = o.take(answer, next)
-					}
-					if err != nil && !errors.Is(err, context.Canceled) {
-						c.logf("cannot pull %v: %v", q, err)
-						backoff.Sleep(ctx, time.Second)
-					}
-				}
-			})
+			all.Go(func() { c.follow(ctx, q, o.noteConsumed, func(error) {}) })
 		}
 	})
 }
 
-// take notes the messages of an answer, and returns where the next pull begins.
-func (o *offering) take(answer packet, next int64) (int64, error) {
+func (o *offering) noteConsumed(id string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.consumed[id] = time.Now()
+}
+
+// follow pulls a queue from its beginning until ctx ends, and reports the id of each message, and each failure.
+func (c *classicConsumer) follow(ctx context.Context, q queue, got func(id string), failed func(error)) {
+	for h, next := (&heldQueue{queue: q}), int64(0); ctx.Err() == nil; h.advance(next) {
+		answer, err := c.call(ctx, q.Broker, c.pullRequest(h, next))
+		if err == nil && answer.Code != pullRetry && answer.Code != pullNotFound {
+			next, err = takePulled(answer, next, got)
+		}
+		if err != nil && !errors.Is(err, context.Canceled) {
+			c.logf("cannot pull %v: %v", q, err)
+			failed(err)
+			backoff.Sleep(ctx, time.Second)
+		}
+	}
+}
+
+// takePulled reports the messages of an answer, and returns where the next pull begins.
+func takePulled(answer packet, next int64, got func(id string)) (int64, error) {
 	if answer.Code == pullOffsetMoved { // After a failover, RocketMQ's clients go on where this answer says.
 		moved, err := strconv.ParseInt(answer.Field("nextBeginOffset"), 10, 64)
 		if err != nil {
@@ -233,14 +252,13 @@ func (o *offering) take(answer packet, next int64) (int64, error) {
 		}
 		return moved, nil
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
 	var v record.View
 	for records := answer.body; len(records) > 0; records = records[v.Size:] {
 		if err := record.Decode(records, &v); err != nil {
 			return next, err
 		}
-		o.consumed[IDOf(v.Body)], next = time.Now(), v.QueueOffset+1
+		got(IDOf(v.Body))
+		next = v.QueueOffset + 1
 	}
 	return next, answer.failure(nil)
 }

@@ -27,6 +27,7 @@ func main() {
 	flag.BoolVar(&s.ordinary, "ordinary", false, "play ordinary days, whose steps -faults names")
 	flag.StringVar(&s.distance, "distance", string(sim.Mixed), "near, far, or mixed: half of the runs are far")
 	flag.StringVar(&s.overload, "overload", mixed, "1: all runs have an overload; 0: none; mixed: one in five")
+	flag.StringVar(&s.crowd, "crowd", mixed, "1: all runs have a crowd; 0: none; mixed: one in five")
 	twice := flag.Bool("twice", false, "play each run again, and demand the same history")
 	forced := flag.Int("forced", 0, "fail if the runs have played fewer forced promotions")
 	seeds := flag.String("seeds", "1", "seeds and ranges of them, such as 1-20,35")
@@ -41,7 +42,7 @@ func main() {
 		_, err = sim.FindDistance(s.distance)
 	}
 	if err == nil {
-		err = markOverloads(jobs, s.overload)
+		err = markLoads(jobs, s.overload, s.crowd)
 	}
 	var outcomes, repeats []outcome
 	if err == nil {
@@ -70,6 +71,7 @@ type series struct {
 	faults       string
 	distance     string
 	overload     string
+	crowd        string
 	duration     time.Duration
 	ordinary     bool
 }
@@ -80,7 +82,7 @@ func (s series) playAll(ctx context.Context, jobs []job, parallel int) (outcomes
 	if err != nil {
 		return nil, err
 	}
-	sum := sha256.Sum256(fmt.Append(program, s.faults, s.ordinary, s.distance, " ", s.overload))
+	sum := sha256.Sum256(fmt.Append(program, s.faults, s.ordinary, s.distance, " ", s.overload, " ", s.crowd))
 	s.dir = filepath.Join(s.dir, fmt.Sprintf("%.4x-%v", sum, s.duration))
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
 		return nil, err

@@ -69,10 +69,11 @@ func (s series) play(ctx context.Context, j job) (outcome, error) {
 	cmd := exec.CommandContext(ctx, s.program, "-test.run", "^TestSeed$",
 		"-seed", fmt.Sprint(j.Seed), "-layout", j.Layout, "-form", string(j.Form), "-duration", s.duration.String(),
 		"-faults", s.faults, fmt.Sprint("-ordinary=", s.ordinary), "-distance", s.distance,
-		fmt.Sprint("-overload=", j.Overload), "-result", result, "-test.timeout", (s.duration + spareTime).String())
+		fmt.Sprint("-overload=", j.Overload), fmt.Sprint("-crowd=", j.Crowd), "-result", result,
+		"-test.timeout", (s.duration + spareTime).String())
 	// A bubble gains little from a second core, and much from fewer collections.
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400"), timeline, timeline
-	if j.Overload { // Its logs alone take up to a gigabyte.
+	if j.Overload || j.Crowd { // Its logs alone take up to a gigabyte.
 		cmd.Env = append(cmd.Env, "GOGC=50")
 	}
 	ended := cmd.Run()
@@ -106,6 +107,9 @@ func (o outcome) describe(timeline string) string {
 		o.LiteDeliveries, o.LiteExpiries, o.PriorityDeliveries)
 	line += fmt.Sprintf(", %d restores, %d disturbed calls to the bucket", o.Restores, o.Disturbed)
 	line += fmt.Sprintf(", %d expired objects, %d expired packs", o.DeletedObjects, o.DeletedPacks)
+	if o.Crowd {
+		line += fmt.Sprintf("; the crowd's proxy has held %d MiB", o.PeakHeap>>20)
+	}
 	if len(o.Failures) == 0 {
 		return line + "\n"
 	}

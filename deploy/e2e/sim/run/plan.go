@@ -22,6 +22,7 @@ type job struct {
 	Layout   string
 	Form     world.Form
 	Overload bool
+	Crowd    bool
 }
 
 func (j job) String() string {
@@ -29,16 +30,25 @@ func (j job) String() string {
 	if j.Overload {
 		text += ", -overload"
 	}
+	if j.Crowd {
+		text += ", -crowd"
+	}
 	return text
 }
 
-// markOverloads makes overload runs of all jobs ("1"), of none ("0"), or of one in five ("mixed").
-func markOverloads(jobs []job, which string) error {
-	if which != "0" && which != "1" && which != mixed {
-		return fmt.Errorf("the overload %q is none of 0, 1 and %s", which, mixed)
+// markLoads makes overload runs, and crowd runs, of all jobs ("1"), of none ("0"), or of one in five ("mixed").
+func markLoads(jobs []job, overload, crowd string) error {
+	for _, which := range []string{overload, crowd} {
+		if which != "0" && which != "1" && which != mixed {
+			return fmt.Errorf("the choice %q of overloads or crowds is none of 0, 1 and %s", which, mixed)
+		}
+	}
+	if overload == "1" && crowd != "0" || crowd == "1" && overload != "0" {
+		return errors.New("a run ends with either an overload or a crowd, so 1 for the one needs 0 for the other")
 	}
 	for i, j := range jobs {
-		jobs[i].Overload = which == "1" || which == mixed && sim.IsOverloadRun(j.Seed, j.Layout, j.Form)
+		jobs[i].Overload = overload == "1" || overload == mixed && sim.IsOverloadRun(j.Seed, j.Layout, j.Form)
+		jobs[i].Crowd = crowd == "1" || crowd == mixed && sim.IsCrowdRun(j.Seed, j.Layout, j.Form)
 	}
 	return nil
 }

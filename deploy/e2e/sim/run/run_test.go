@@ -30,19 +30,23 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-func TestOverloadRuns(t *testing.T) {
+func TestOverloadRunsAndCrowdRuns(t *testing.T) {
 	jobs, err := plan("1-10", "3,5,witness,mutual,sync", "all")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for which, want := range map[string]int{"0": 0, "1": 100, mixed: 20} {
-		err := markOverloads(jobs, which)
-		if got := len(slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return !j.Overload })); got != want {
-			t.Errorf("%q gives %d overload runs, with the error %v; want %d", which, got, err, want)
+	count := func(is func(job) bool) int { return len(jobs) - len(slices.DeleteFunc(slices.Clone(jobs), is)) }
+	for choice, want := range map[[2]string][2]int{
+		{"0", "0"}: {0, 0}, {"1", "0"}: {100, 0}, {"0", "1"}: {0, 100}, {mixed, mixed}: {20, 20},
+	} {
+		err := markLoads(jobs, choice[0], choice[1])
+		got := [2]int{count(func(j job) bool { return j.Overload }), count(func(j job) bool { return j.Crowd })}
+		if both := count(func(j job) bool { return j.Overload && j.Crowd }); got != want || both > 0 {
+			t.Errorf("%q gives %d runs, of which %d have both loads, with the error %v; want %d", choice, got, both, err, want)
 		}
 	}
-	if markOverloads(jobs, "yes") == nil {
-		t.Error("a wrong value is accepted")
+	if markLoads(jobs, "yes", "0") == nil || markLoads(jobs, "0", "yes") == nil || markLoads(jobs, "1", mixed) == nil {
+		t.Error("a wrong choice is accepted")
 	}
 }
 

@@ -41,10 +41,14 @@ const (
 
 // FileSize returns the bytes of a file of the log, without Options.LargeMessages.
 func (w *World) FileSize() int {
-	if w.Overload {
+	switch {
+	case w.Overload:
 		return 4 << 20
+	case w.Crowd:
+		return 8 << 20
+	default:
+		return LogFileSize
 	}
-	return LogFileSize
 }
 
 // fileReservedTime is MaxLogAge with Options.AgeLimit, and ShortAge with a Retention by age.
@@ -193,6 +197,9 @@ func (w *World) storageKeys(m *Machine) []string {
 	}
 	if w.Overload {
 		keys = append(keys, "maxMessageSize=512KiB", "mappedFileSizeConsumeQueue=40000")
+	}
+	if w.Crowd {
+		keys = append(keys, "maxMessageSize=4MiB", "mappedFileSizeConsumeQueue=40000")
 	}
 	if w.BoundsUnflushed {
 		keys = append(keys, "maxUnflushedTime=1s")

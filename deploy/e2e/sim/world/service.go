@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -98,6 +99,9 @@ func (s *Service) start(ctx context.Context) *process {
 	}
 	s.process = p
 	p.goroutines.SetClock(int64(m.clockError.Seconds()))
+	if m.w.Crowd && slices.Contains(m.w.Proxies, m) {
+		p.goroutines.LimitHeap(HeapLimit)
+	}
 	s.disk.SetHook(p.beforeDisk)
 	bootID := fmt.Sprint(m.Name, "-boot-", m.boot, " mount=", m.mount)
 	machine := service.Machine{

@@ -34,6 +34,8 @@ type Options struct {
 	LargeMessages bool
 	// Overload allows messages of 512 KiB, in files of 4 MiB, and lets disks have a rate.
 	Overload bool
+	// Crowd allows messages of 4 MiB, in files of 8 MiB, and gives the proxies a HeapLimit.
+	Crowd bool
 	// BoundsUnflushed sets maxUnflushedTime to a second.
 	BoundsUnflushed bool
 	// Quota limits the rate to a slave that lacks a file of the log, to one file a second.
