@@ -3,7 +3,10 @@ package sim
 import (
 	"maps"
 	"reflect"
+	"runtime"
+	"runtime/debug"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +40,36 @@ func TestAddressesDoNotChooseAmongTimers(t *testing.T) {
 	if up, down := raceTimers(true), raceTimers(false); up != down {
 		t.Errorf("the timers %s win with ascending addresses, and %s with descending ones", up, down)
 	}
+}
+
+func TestAProcessHasAHeapOfItsOwn(t *testing.T) {
+	if !replay.Available() {
+		t.Skip("it needs the changed runtime")
+	}
+	const limit, size = 64 << 20, 16 << 20
+	prepareBubble(t, 1)
+	synctest.Test(t, func(t *testing.T) {
+		p, pool, held := replay.NewProcess(), new(sync.Pool), make(chan []byte, 2)
+		p.LimitHeap(limit)
+		held <- make([]byte, size)
+		go func() {
+			if p.Enter(); debug.SetMemoryLimit(-1) != limit {
+				t.Error("the process does not see its limit")
+			}
+			held <- make([]byte, size)
+			pool.Put(new([size]byte))
+		}()
+		synctest.Wait()
+		var live int64
+		for _, r := range p.LiveHeap() {
+			live += r.InUseBytes()
+		}
+		if live/size != 1 || debug.SetMemoryLimit(-1) == limit {
+			t.Errorf("the process holds %d bytes, and others see the limit %d", live, debug.SetMemoryLimit(-1))
+		}
+		runtime.KeepAlive(held)
+		runtime.KeepAlive(pool)
+	})
 }
 
 func TestAddressesDoNotOrderAMap(t *testing.T) {

@@ -32,8 +32,8 @@ type Process interface {
 	SetClock(secondsAhead int64)
 	// LimitHeap sets what debug.SetMemoryLimit reports to the process. The collector does not obey it.
 	LimitHeap(bytes int64)
-	// LiveHeap collects the garbage, and returns the samples of what the process has allocated since LimitHeap. Their
-	// first frame is no address. They differ between two runs of a seed, so they must not decide its history.
+	// LiveHeap empties all pools, collects the garbage, and returns the samples of what the process has allocated since
+	// LimitHeap. Their first frame is no address. They differ between two runs of a seed, so they must decide no event.
 	LiveHeap() []runtime.MemProfileRecord
 }
 
