@@ -150,14 +150,14 @@ torture-proxy: build ## Account for every message while RocketMQ's clients work 
 retention: build ## Write 200 MB/s into a log of 4 GiB, with a consumer and a stopped slave.
 	@$(call play,scale,$(call subtests,Scale,retention),-form services -duration $(DURATION) -rate $(or $(RATE),200))
 
-# The scenes have 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, a full link, 100,000
-# lite topics, their expiry, an urgent message behind a million, and a log of 10 GiB in 128 MiB. It needs root,
-# cgroups v1, Java 25 and Maven.
-# Variables: SCENES=pulls,receives,clients,large,link,lite,waves,urgent,longlog FORM=broker DURATION=10m ROCKETMQ=1
-#   PROFILE=folder
+# The scenes have 200,000 parked pulls, 100,000 idle receives, 1,000 frozen consumers, twice the load that nodes can
+# carry, a full link, 100,000 lite topics, their expiry, an urgent message behind a million, and a log of 10 GiB in
+# 128 MiB. It needs root, cgroups v1, Java 25 and Maven.
+# Variables: SCENES=pulls,receives,crowd,clients,large,link,lite,waves,urgent,longlog FORM=broker DURATION=10m
+#   ROCKETMQ=1 PROFILE=folder
 .PHONY: scale
 scale: build ## Test very many clients and lite topics, overload, and a long log.
-	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=pulls receives clients large link lite waves urgent longlog)), \
+	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=pulls receives crowd clients large link lite waves urgent longlog)), \
 	  -form $(FORM) -duration $(DURATION) -profile='$(PROFILE)' $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq))
 
 # The scenes have 1 million delayed messages, 10 million waiting ones, and 100,000 transactions.

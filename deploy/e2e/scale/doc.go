@@ -2,6 +2,7 @@
 //
 //	pulls      one node holds 200,000 parked pulls of 2,000 broadcasting consumers
 //	receives   one node holds 100,000 idle receives of 1,000 gRPC consumers in 50 groups
+//	crowd      1,000 consumers of RocketMQ's Java clients are frozen at a backlog, beside two healthy applications
 //	clients    three nodes get twice the sends of 1 KiB that they can carry, from 2,000 clients that also pull
 //	large      the same with bodies of 4 MiB from 64 clients
 //	link       RocketMQ's Java clients offer a pair up to five times what its replication link carries
@@ -10,10 +11,10 @@
 //	urgent     urgent messages pass a backlog of a million on one node
 //	longlog    a storage with 128 MiB of memory writes, serves, scrubs and hands a new slave a log of 10 GiB
 //
-// In the first four scenes each process has the memory limit that the Helm chart gives it, by a cgroup. Files are
+// In the first five scenes each process has a memory limit, by a cgroup. It is mostly that of the Helm chart. Files are
 // in the folder for temporary files, which should be on a disk.
 //
-// Only those four scenes and longlog need root and version 1 of cgroups. The sizes are in run.go. Play the scenes on
+// Only those five scenes and longlog need root and version 1 of cgroups. The sizes are in run.go. Play the scenes on
 // a quiet machine, or the best rate will be too low.
 //
 //	make scale SCENES=pulls,receives ROCKETMQ=1  # also on RocketMQ 5.5, for comparison
@@ -28,9 +29,14 @@
 // No waiting request may fail either. If RocketMQ cannot hold the clients, it gets half as many. On two slow cores,
 // which the clients share, the p99 more than doubles, so that both scenes need -rocketmq there.
 //
-// In the next two, the processes of each node share half a core, the log has maxLogSize, and the clients stay at the
-// first master's proxy. Short trials first find the best number of sends under way. A fifth of `DURATION` with that
-// number gives the best rate, as the speed of a virtual machine changes from one minute to the next. The clients then
+// In `crowd`, the proxy has 512 MiB, and a broker twice as much. The classic client and the client for gRPC each run 500
+// push consumers in a JVM, with a connection and a group for each. Both JVMs get SIGSTOP, and the topic then gets 60
+// messages of 256 KiB. An application of each client makes 50 sends a second to a topic of its own for 45 s. No send may
+// fail, and the p99 of a send, and from a send to the listener, may be 1 s. The scene needs 10,000 threads.
+//
+// In `clients` and `large`, the processes of each node share half a core, the log has maxLogSize, and the clients stay
+// at the first master's proxy. Short trials first find the best number of sends under way. A fifth of `DURATION` with
+// that number gives the best rate, as the speed of a virtual machine changes from minute to minute. The clients then
 // offer twice that rate for `DURATION=10m`, whether or not they get answers. At least 0.8 of the best rate must be
 // confirmed within the Java client's timeout of 3 s, and there must be no election and no crash. After the load, a
 // send must be confirmed within 10 s, and the rate must return to 0.8 of the best.

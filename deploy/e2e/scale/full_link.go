@@ -36,6 +36,7 @@ const (
 // javaApplication is a JVM with a producer and a consumer of one of RocketMQ's Java clients.
 type javaApplication struct {
 	*rocketmq.Program
+	process *spawn.Process
 	// name is also the name of its topic and of its consumer group.
 	name    string
 	classic bool
@@ -86,19 +87,19 @@ func (r *run) playFullLink(ctx context.Context, l *cluster.Launcher) {
 func (r *run) startJava(ctx context.Context, l *cluster.Launcher, name, client string) javaApplication {
 	dir := filepath.Join(l.Dir, name)
 	cmd := clients.Loads(ctx, dir, client)
-	program := must.Get(rocketmq.Connect(ctx, cmd, func() error {
-		process, err := spawn.Start(name, dir+".log", cmd)
-		if err == nil {
+	var process *spawn.Process
+	program := must.Get(rocketmq.Connect(ctx, cmd, func() (err error) {
+		if process, err = spawn.Start(name, dir+".log", cmd); err == nil {
 			r.Cleanup(func() { _ = process.Kill() }) // The end of ctx may have ended it.
 		}
 		return err
 	}))
-	return javaApplication{program, name, clients.IsClassic(client)}
+	return javaApplication{program, process, name, clients.IsClassic(client)}
 }
 
 // open starts the producer and the consumer, and returns what stops them.
-func (a javaApplication) open(ctx context.Context, endpoint string) (leave func()) {
-	_, _, err := a.Ask(ctx, "%s %s 0 open %s %d", endpoint, a.name, a.name, linkBody)
+func (a javaApplication) open(ctx context.Context, endpoint string, bodyBytes int) (leave func()) {
+	_, _, err := a.Ask(ctx, "%s %s 0 open %s %d", endpoint, a.name, a.name, bodyBytes)
 	must.Do(err)
 	return func() { _, _, _ = a.Ask(ctx, "- - 0 leave") } // A failure shows at the next command.
 }
@@ -136,7 +137,7 @@ func (r *run) onThinPair(
 	}
 	must.Do(pair.AddProxy(ctx, master))
 	for _, a := range applications {
-		defer a.open(ctx, master.ProxyAddr)()
+		defer a.open(ctx, master.ProxyAddr, linkBody)()
 	}
 	play(link, groups)
 	for _, g := range groups {

@@ -38,7 +38,7 @@ func (r *run) fullLinkOnRocketMQ(ctx context.Context, l *cluster.Launcher, all [
 		must.Do(light.NewConn(ctx, master.Addr).CreateGroup(a.name))
 	}
 	for _, a := range all {
-		defer a.open(ctx, map[bool]string{true: servers.NameServer, false: master.Endpoint}[a.classic])()
+		defer a.open(ctx, map[bool]string{true: servers.NameServer, false: master.Endpoint}[a.classic], linkBody)()
 	}
 	for _, load := range loads {
 		o := r.offer(ctx, link, load, "async")

@@ -16,6 +16,7 @@ const (
 // The sizes of the scenes.
 const (
 	crowdPulls, crowdReceives = 200_000, 100_000
+	frozenConsumers           = 1000
 	overloadClients           = 2000
 	overloadCores             = 0.5     // of each node
 	liteTopics                = 100_000 // of the scene lite, and of each wave
@@ -35,4 +36,6 @@ type run struct {
 	short, rocketMQ bool
 	profile         string
 	bulkRate        float64
+	// lowerMemory replaces limits of chartMemory.
+	lowerMemory map[string]int
 }

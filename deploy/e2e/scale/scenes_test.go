@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 
 func TestScale(t *testing.T) {
 	for _, name := range []string{
-		"pulls", "receives", "clients", "large", "link", "lite", "waves", "urgent", "longlog",
+		"pulls", "receives", "crowd", "clients", "large", "link", "lite", "waves", "urgent", "longlog",
 		"delayed", "waiting", "transactions", "retention", "quotas",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,6 +59,8 @@ func (r *run) play(ctx context.Context, name string, l *cluster.Launcher) {
 		r.besideWaiting(ctx, l, parkedPulls(crowdPulls))
 	case "receives":
 		r.besideWaiting(ctx, l, idleReceives(crowdReceives))
+	case "crowd":
+		r.besideFrozenCrowd(ctx, l)
 	case "clients":
 		r.overload(ctx, l, manyClients(overloadClients))
 	case "large":

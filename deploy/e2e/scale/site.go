@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,10 @@ import (
 // which the sizing page demands for 100,000 idle receives.
 var chartMemory = map[string]int{"broker": 2048, cluster.Storage: 2048, cluster.ConfigSync: 512, cluster.Proxy: 2048}
 
-func memoryOf(p *faults.Process) int { return chartMemory[filepath.Base(p.Bin)] }
+func (r *run) memoryOf(p *faults.Process) int {
+	program := filepath.Base(p.Bin)
+	return cmp.Or(r.lowerMemory[program], chartMemory[program])
+}
 
 // site is a broker group whose processes have limits. Its first node is the master, and has the proxy.
 type site struct {
@@ -78,7 +82,7 @@ func (s *site) start(ctx context.Context, l *cluster.Launcher, nodes int, cores 
 			cpu = s.limit(cgroup.CPU(cores))
 		}
 		for _, p := range n.Processes() {
-			p.Wrapper = slices.Concat(cpu, s.limit(cgroup.Memory(int64(memoryOf(p))<<20)))
+			p.Wrapper = slices.Concat(cpu, s.limit(cgroup.Memory(int64(s.run.memoryOf(p))<<20)))
 		}
 	}
 	must.Do(errors.Join(s.Heal(), s.Connect(ctx, 0)))
@@ -154,7 +158,7 @@ func (s *site) judgeProcesses() {
 		}
 		if peak := s.peaks[p]; peak > 0 {
 			s.run.Check(s.scene+": peak memory of "+p.Name, fmt.Sprintf("%.0f MiB", peak),
-				fmt.Sprint("< ", memoryOf(p), " MiB"), peak < float64(memoryOf(p)))
+				fmt.Sprint("< ", s.run.memoryOf(p), " MiB"), peak < float64(s.run.memoryOf(p)))
 		}
 	}
 	s.run.None(s.scene+": crashes", crashes)

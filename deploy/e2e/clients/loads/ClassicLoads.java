@@ -21,7 +21,7 @@ import org.apache.rocketmq.remoting.RPCHook;
 public final class ClassicLoads implements Loads.Client {
     public static void main(String[] args) throws Exception {
         // A push consumer sometimes gets its first queues only at the next periodic round, by default after 20 s.
-        System.setProperty("rocketmq.client.rebalance.waitInterval", "1000");
+        System.setProperty(Loads.REBALANCE_INTERVAL, "1000");
         Loads.serve(new ClassicLoads());
     }
 

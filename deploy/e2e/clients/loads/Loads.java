@@ -3,8 +3,10 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
@@ -28,11 +30,15 @@ import java.util.function.LongConsumer;
  * ENDPOINT TOPIC COUNT pace PER_SECOND
  * ENDPOINT TOPIC 0 open GROUP BODY_BYTES
  * ENDPOINT TOPIC 0 offer PER_SECOND SECONDS SECONDS_LEFT_OUT sync|async
+ * ENDPOINT TOPIC 0 time PER_SECOND SECONDS
  * ENDPOINT TOPIC 0 leave
+ * ENDPOINT TOPIC COUNT gather GROUP FIRST_NUMBER
+ * ENDPOINT TOPIC 0 await
  * </pre>
  *
  * The command join starts a producer and a consumer, which pace uses and leave stops. The command open does
- * the same for offer, whose answer Overload.java describes.
+ * the same for offer and time, whose answers Overload.java describes. The command await returns when each
+ * consumer of the commands gather has got a message.
  *
  * Each other answer is "> ok MESSAGES PER_SECOND P50_MICROS P99_MICROS", with 0 for what a command does not measure.
  */
@@ -45,6 +51,9 @@ final class Loads {
     private static final int LIVE_PER_SECOND = 200;
     private static final int JOIN_UNDER_WAY = 16;
     private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(40);
+    static final String REBALANCE_INTERVAL = "rocketmq.client.rebalance.waitInterval";
+    /** Each consumer of the command gather completes one of these with its first message. */
+    private static final List<CompletableFuture<Long>> FIRST_ARRIVALS = new ArrayList<>();
 
     /** Client is one of RocketMQ's. */
     interface Client {
@@ -113,7 +122,10 @@ final class Loads {
                     }
                     case "offer" -> opened.offer(Double.parseDouble(w[4]), Integer.parseInt(w[5]),
                         Integer.parseInt(w[6]), w[7].equals("sync"));
+                    case "time" -> opened.time(Double.parseDouble(w[4]), Integer.parseInt(w[5]));
                     case "leave" -> leave();
+                    case "gather" -> load.gather(w[4], Integer.parseInt(w[5]));
+                    case "await" -> awaitGathered();
                     default -> throw new IllegalArgumentException("no such command: " + w[3]);
                 });
             } catch (Exception e) {
@@ -202,6 +214,24 @@ final class Loads {
             take(joined.arrivals);
         }
         return count + " 0 0 0";
+    }
+
+    /** Starts consumers that run until the process ends. Each is a client of its own, in a group with its number. */
+    private String gather(String group, int first) throws Exception {
+        // Hundreds of classic clients that rebalance each second would take all of the machine.
+        System.clearProperty(REBALANCE_INTERVAL);
+        for (int number = first; number < first + count; number++) {
+            var came = new CompletableFuture<Long>();
+            client.consumer(endpoint, topic, group + "-" + number, "*", USUAL_PULL, came::complete);
+            FIRST_ARRIVALS.add(came);
+        }
+        return count + " 0 0 0";
+    }
+
+    private static String awaitGathered() throws Exception {
+        var all = CompletableFuture.allOf(FIRST_ARRIVALS.toArray(CompletableFuture<?>[]::new));
+        all.get(2 * PATIENCE_NANOS, TimeUnit.NANOSECONDS);
+        return FIRST_ARRIVALS.size() + " 0 0 0";
     }
 
     private static String leave() throws IOException {

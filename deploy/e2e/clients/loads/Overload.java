@@ -10,8 +10,8 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.ToLongFunction;
 
 /** Overload is a producer with the client's own timeout and retries, and a push consumer of its topic. */
 final class Overload implements Closeable {
@@ -74,42 +74,69 @@ final class Overload implements Closeable {
             .handle((result, failure) -> new Send(number, began, System.nanoTime(), failure));
     }
 
-    /**
-     * Sends at an even pace, whether or not answers come. The result leaves the first seconds out. It is "BEGUN
-     * CONFIRMED FAILED UNCONSUMED LONGEST_LAG_MILLIS FIRST_FAILURE". The lag lasts from a confirmation to the listener.
-     */
-    String offer(double perSecond, int seconds, int leftOut, boolean synchronous) throws Exception {
+    /** Sends at an even pace, whether or not answers come, and returns when all have come. */
+    private List<Send> sendEvenly(double perSecond, long began, long to, boolean synchronous) {
         var answers = new ArrayList<CompletableFuture<Send>>();
-        long began = System.nanoTime();
-        long from = began + TimeUnit.SECONDS.toNanos(leftOut), to = began + TimeUnit.SECONDS.toNanos(seconds);
         for (long due = began; due < to && System.nanoTime() < to; due += (long) (1e9 / perSecond)) {
             LockSupport.parkNanos(due - System.nanoTime());
             answers.add(send(synchronous));
         }
-        List<Send> sends = answers.stream().map(CompletableFuture::join).toList();
+        return answers.stream().map(CompletableFuture::join).toList();
+    }
+
+    /**
+     * Sends at an even pace. The result leaves the first seconds out. It is "BEGUN CONFIRMED FAILED UNCONSUMED
+     * LONGEST_LAG_MILLIS FIRST_FAILURE". The lag lasts from a confirmation to the listener.
+     */
+    String offer(double perSecond, int seconds, int leftOut, boolean synchronous) throws Exception {
+        long began = System.nanoTime();
+        long from = began + TimeUnit.SECONDS.toNanos(leftOut), to = began + TimeUnit.SECONDS.toNanos(seconds);
+        List<Send> sends = sendEvenly(perSecond, began, to, synchronous);
         List<Send> judged = sends.stream().filter(s -> s.began >= from).toList();
         List<Send> failed = judged.stream().filter(s -> s.failure != null).toList();
         long confirmed = sends.stream().filter(s -> s.failure == null && from <= s.ended && s.ended < to).count();
-        String firstFailure = failed.isEmpty() ? "" : String.valueOf(rootOf(failed.get(0).failure)).replace('\n', ' ');
-        return judged.size() + " " + confirmed + " " + failed.size() + " " + lagOf(sends) + " " + firstFailure;
+        List<Send> consumed = awaitConsumed(sends);
+        long lag = Math.max(0, consumed.stream().mapToLong(s -> cameAt(s) - s.ended).max().orElse(0));
+        long unconsumed = sends.stream().filter(s -> s.failure == null).count() - consumed.size();
+        return judged.size() + " " + confirmed + " " + failed.size() + " " + unconsumed + " "
+            + TimeUnit.NANOSECONDS.toMillis(lag) + " " + firstFailureOf(failed);
+    }
+
+    /**
+     * Sends asynchronously at an even pace. The result is "BEGUN FAILED UNCONSUMED SEND_P99_NANOS DELIVERY_P99_NANOS
+     * FIRST_FAILURE". A delivery lasts from the beginning of a send to the listener.
+     */
+    String time(double perSecond, int seconds) throws Exception {
+        long began = System.nanoTime();
+        List<Send> sends = sendEvenly(perSecond, began, began + TimeUnit.SECONDS.toNanos(seconds), false);
+        List<Send> failed = sends.stream().filter(s -> s.failure != null).toList(), consumed = awaitConsumed(sends);
+        return sends.size() + " " + failed.size() + " " + (sends.size() - failed.size() - consumed.size()) + " "
+            + p99Of(sends, s -> s.ended - s.began) + " " + p99Of(consumed, s -> cameAt(s) - s.began) + " "
+            + firstFailureOf(failed);
+    }
+
+    private static long p99Of(List<Send> sends, ToLongFunction<Send> time) {
+        return sends.stream().mapToLong(time).sorted().skip(sends.size() * 99L / 100).findFirst().orElse(0);
+    }
+
+    private static String firstFailureOf(List<Send> failed) {
+        return failed.isEmpty() ? "" : String.valueOf(rootOf(failed.get(0).failure)).replace('\n', ' ');
     }
 
     private static Throwable rootOf(Throwable e) {
         return e.getCause() == null ? e : rootOf(e.getCause());
     }
 
-    /** Waits for the confirmed messages, and returns "UNCONSUMED LONGEST_LAG_MILLIS". */
-    private String lagOf(List<Send> sends) throws Exception {
-        long unconsumed = 0, longest = 0, deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(CONSUMER_SECONDS);
-        for (Send s : sends.stream().filter(s -> s.failure == null).toList()) {
-            try {
-                long came = arrivalOf(s.number).get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS);
-                longest = Math.max(longest, came - s.ended);
-            } catch (TimeoutException e) {
-                unconsumed++;
-            }
-        }
-        return unconsumed + " " + TimeUnit.NANOSECONDS.toMillis(longest);
+    /** Waits for the confirmed messages, and returns those that have reached the listener. */
+    private List<Send> awaitConsumed(List<Send> sends) throws Exception {
+        List<Send> confirmed = sends.stream().filter(s -> s.failure == null).toList();
+        var all = confirmed.stream().map(s -> arrivalOf(s.number)).toArray(CompletableFuture<?>[]::new);
+        CompletableFuture.allOf(all).completeOnTimeout(null, CONSUMER_SECONDS, TimeUnit.SECONDS).get();
+        return confirmed.stream().filter(s -> arrivalOf(s.number).isDone()).toList();
+    }
+
+    private long cameAt(Send consumed) {
+        return arrivalOf(consumed.number).join();
     }
 
     @Override
