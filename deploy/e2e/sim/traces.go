@@ -13,6 +13,9 @@ import (
 // mostSpans is more than any trace needs that has no span for each poll, unless its message is resent.
 const mostSpans = 500
 
+// groupSpans is more than a group of a crowd needs for a message: each delivery that it misses, and its acknowledgement.
+const groupSpans = 20
+
 // chooseSpans returns a recorder for one run in three. It has dice of its own, so that it changes no plan of faults.
 func chooseSpans(seed, stream uint64) *spantest.Recorder {
 	if rand.New(rand.NewPCG(^stream, seed)).IntN(3) > 0 {
@@ -50,6 +53,10 @@ func (r *run) checkTraces() {
 // in the same trace. The resends are counted by the operator, so a trace cannot raise its limit by growing.
 func (r *run) spanLimit(trace spantest.Spans) int {
 	limit, seen := mostSpans, map[string]bool{}
+	isOfCrowd := func(s spantest.Span) bool { return s.Attributes["messaging.destination.name"] == crowdTopic }
+	if r.Crowd && slices.ContainsFunc(trace, isOfCrowd) {
+		limit += groupSpans * r.crowd.groups
+	}
 	for _, s := range trace {
 		if id := s.Attributes["messaging.message.id"]; !seen[id] {
 			seen[id] = true
