@@ -198,9 +198,9 @@ func (s *crowdScene) play(ctx context.Context) (uploads judge.LoadSends) {
 		producers.Go(func() { sends[i] = healthy.Send(ctx, u, ready, sending) })
 	}
 	for i, sender := range s.crowd.uploaders {
-		perSecond := thinRate / float64(sender.Size*len(s.crowd.uploaders))
-		u := apps.Upload{Sender: sender, Topic: uploadTopic}
-		u.Count, u.UnderWay = int(perSecond*uploadTime.Seconds()), int(perSecond*uploadQueue.Seconds())
+		each := time.Duration(sender.Size*len(s.crowd.uploaders)) * time.Second / thinRate
+		u := apps.Upload{Sender: sender, Topic: uploadTopic, LinkTime: each}
+		u.Count, u.UnderWay = int(uploadTime/each), int(uploadQueue/each)
 		producers.Go(func() { uploaded[i] = uploader.Send(ctx, u, onset.Add(leadTime), sending) })
 	}
 	time.Sleep(time.Until(onset))

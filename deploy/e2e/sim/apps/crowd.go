@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -150,12 +152,33 @@ type Upload struct {
 	// The producer makes Count sends, with a Pause before each. At most UnderWay of them lack an answer.
 	Count, UnderWay int
 	Pause           time.Duration
+	// LinkTime is how long each body occupies the producer's link.
+	LinkTime time.Duration
+}
+
+// headersFirst writes the headers of each send at once, and the bodies in turn at the link's speed. The Java client
+// does that, whereas gRPC for Go keeps headers behind the bodies of earlier calls.
+func (u Upload) headersFirst() grpc.UnaryClientInterceptor {
+	link := rate.NewLimiter(rate.Every(u.LinkTime), 1)
+	return func(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, _ grpc.UnaryInvoker,
+		options ...grpc.CallOption,
+	) error {
+		stream, err := conn.NewStream(ctx, &grpc.StreamDesc{}, method, options...)
+		if err != nil {
+			return err
+		}
+		if method == v2.MessagingService_SendMessage_FullMethodName {
+			backoff.Sleep(ctx, link.Reserve().Delay())
+		}
+		_ = stream.SendMsg(req) // the answer has the reason of a failure
+		return stream.RecvMsg(resp)
+	}
 }
 
 // Send connects at once, and plays an upload from begin on. It begins no further send when sending is closed.
 func (s *Site) Send(ctx context.Context, u Upload, begin time.Time, sending <-chan struct{}) (sends judge.LoadSends) {
 	c := client{Apps: s.apps, name: fmt.Sprintf("%s-classic-%t", u.Topic, u.Classic)}
-	run, send := c.openSender(u.Topic, u.Sender)
+	run, send := c.openSender(u.Topic, u.Sender, u.headersFirst())
 	runUntil(ctx, run, func() {
 		var mu sync.Mutex
 		var all errgroup.Group

@@ -34,6 +34,8 @@ type channel struct {
 	balanced bool
 	// window is that of HTTP/2; 0: it begins at 64 KiB and grows with the link, as in Go.
 	window int32
+	// intercept may be nil.
+	intercept grpc.UnaryClientInterceptor
 	// relayed makes each call on a connection of its own.
 	relayed      bool
 	blockedUntil atomic.Pointer[time.Time] // see block
@@ -75,6 +77,9 @@ func (ch *channel) open() *grpc.ClientConn {
 	if ch.balanced {
 		probes := keepalive.ClientParameters{Time: probeInterval, Timeout: requestTimeout, PermitWithoutStream: true}
 		options = append(options, grpc.WithKeepaliveParams(probes))
+	}
+	if ch.intercept != nil {
+		options = append(options, grpc.WithUnaryInterceptor(ch.intercept))
 	}
 	if ch.window > 0 {
 		options = append(options, grpc.WithStaticStreamWindowSize(ch.window), grpc.WithStaticConnWindowSize(ch.window))

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
@@ -113,7 +114,7 @@ func (o *offering) produce(ctx context.Context, a *Apps, place int, s Sender, is
 		topic = o.LightTopic
 	}
 	c := client{Apps: a, name: fmt.Sprint(topic, "-", place)}
-	run, send := c.openSender(topic, s)
+	run, send := c.openSender(topic, s, nil)
 	runUntil(ctx, run, func() {
 		var all sync.WaitGroup
 		defer all.Wait()
@@ -144,15 +145,17 @@ func (send sendFunc) try(ctx context.Context, id string, padding []byte) judge.L
 	return sent
 }
 
-func (c client) openSender(topic string, s Sender) (run func(context.Context), _ sendFunc) {
+// openSender gives the interceptor, which may be nil, to a gRPC producer.
+func (c client) openSender(topic string, s Sender, i grpc.UnaryClientInterceptor) (run func(context.Context), _ sendFunc) {
 	if s.Classic {
 		return c.openClassicSender(topic)
 	}
-	return c.openGRPCSender(topic)
+	return c.openGRPCSender(topic, i)
 }
 
-func (c client) openGRPCSender(topic string) (run func(context.Context), _ sendFunc) {
+func (c client) openGRPCSender(topic string, i grpc.UnaryClientInterceptor) (run func(context.Context), _ sendFunc) {
 	p := (&source{stream: Stream{Topic: topic, Type: v2.MessageType_NORMAL}}).newGRPCProducer(c)
+	p.channel.intercept = i
 	return p.run, func(ctx context.Context, id string, body []byte) (bool, error) {
 		m := p.encode(outgoing{judge.Message{ID: id, Topic: topic}, body})
 		resp, err := invoke(ctx, p.grpcClient, p.proxy().SendMessage, &v2.SendMessageRequest{Messages: []*v2.Message{m}})
