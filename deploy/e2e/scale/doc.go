@@ -29,10 +29,10 @@
 // No waiting request may fail either. If RocketMQ cannot hold the clients, it gets half as many. On two slow cores,
 // which the clients share, the p99 more than doubles, so that both scenes need -rocketmq there.
 //
-// In `crowd`, the proxy has 512 MiB, and a broker twice as much. The classic client and the client for gRPC each run 500
-// push consumers in a JVM, with a connection and a group for each. Both JVMs get SIGSTOP, and the topic then gets 60
-// messages of 256 KiB. An application of each client makes 50 sends a second to a topic of its own for 45 s. No send may
-// fail, and the p99 of a send, and from a send to the listener, may be 1 s. The scene needs 10,000 threads.
+// In `crowd`, the proxy has 512 MiB, and a broker twice as much. The classic client and the client for gRPC each run
+// 500 push consumers in a JVM, with a connection and a group for each. Both JVMs get SIGSTOP, and the topic then gets
+// 60 messages of 256 KiB. For 45 s, an application of each client makes 50 sends a second to a topic of its own. No
+// send may fail. The p99 of a send, and from a send to the listener, may be 1 s. The scene needs 10,000 threads.
 //
 // In `clients` and `large`, the processes of each node share half a core, the log has maxLogSize, and the clients stay
 // at the first master's proxy. Short trials first find the best number of sends under way. A fifth of `DURATION` with

@@ -126,7 +126,8 @@ func timeHealthy(ctx context.Context, applications []javaApplication, lasts time
 		if _, err := fmt.Sscan(answer, &t.begun, &t.failed, &t.unconsumed, &t.send, &t.delivery); err != nil {
 			return fmt.Errorf("read the answer %q: %w", answer, err)
 		}
-		t.send, t.delivery, t.firstFailure = rounded(t.send), rounded(t.delivery), strings.Join(strings.Fields(answer)[5:], " ")
+		t.send, t.delivery = rounded(t.send), rounded(t.delivery)
+		t.firstFailure = strings.Join(strings.Fields(answer)[5:], " ")
 		return nil
 	})
 	return all
