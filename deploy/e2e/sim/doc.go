@@ -110,8 +110,8 @@
 //   - The configurations mostly have host names. A service's lookup takes up to 6 s, from the start or from the
 //     cluster's first healthy moment on.
 //
-// Unless it has retention, limits catch-ups or is an overload run, a far run ends with two loads beside the other
-// applications:
+// Unless it has retention, limits catch-ups or has an overload or a crowd, a far run ends with two loads beside the
+// other applications:
 //
 //   - `rush`: A classic producer makes 200 asynchronous sends a second to one queue. Meanwhile the proxies' connections
 //     are reset, or the master hands over, crashes or has a false death. Only the last may fail a send, and none that
@@ -131,7 +131,8 @@
 //
 // For each seed, one in five combinations of layout and form is an overload run, in the full simulation and on an
 // ordinary day. `OVERLOAD=1` makes all runs such runs. There is none with `OVERLOAD=0`, and by default none with
-// FAULTS, REPLAY=0 or many broker groups. The flag `-overload` plays one. With a short duration its loads come soon:
+// CROWD, FAULTS, REPLAY=0 or many broker groups. The flag `-overload` plays one. With a short duration its loads come
+// soon:
 //
 //	bin/sim.test -test.run Seed -overload -seed 6 -layout sync -form services -duration 1s
 //
@@ -161,6 +162,30 @@
 // none may be stored twice (`stored-twice`). On an ordinary day, the probes of `group-stalls` may wait 2 s longer in a
 // burst, and 5 s in an overload. The light producers and the other applications may notice an overload until it has
 // filled their timeout and has settled. The simulated processor is never a limit. CI plays four overload runs.
+//
+// # Crowds
+//
+// Another one in five combinations is a crowd run, and `CROWD=1` makes all runs such runs. There is none by default
+// with OVERLOAD, FAULTS, REPLAY=0 or many broker groups. The flag `-crowd` plays one. The duration 0s omits all faults:
+//
+//	bin/sim.test -test.run Seed -crowd -seed 2 -layout sync -form services -duration 0s
+//
+// Such a run has log files of 8 MiB, and neither retention nor limited catch-ups. Each process with a proxy plans with
+// a heap of 384 MiB, as in a container of 512 MiB. The run ends with the step `crowd` at one proxy, which takes up to
+// 30 s of CPU time. The servers' links carry 100 MB/s meanwhile. The seed chooses these things:
+//
+//   - 150 to 400 consumers use the classic protocol, gRPC or both. Each is alone in its group, or one of four members.
+//   - They wait at the ends of their queues, or begin a backlog. The messages have 8 KiB to 4 MB.
+//   - For 15 or 40 s they freeze, lose their link, or share a link of 5 MB/s.
+//   - Producers of one or both protocols fill another link of 5 MB/s, and keep a second of it under way.
+//
+// A producer of each protocol and a classic, a push and a simple consumer use another topic at the same proxy. None of
+// their requests may fail (`crowded-out`), and each message must come within the 3 s of `noticed` (`client-stalls`).
+// No upload may be refused (`needless-refusal`) or fail (`noticed`). The proxy may close no connection of a consumer
+// that reads (`needless-close`). Three minutes after its plight, each group must have all messages (`skipped`).
+//
+// What the proxy's process holds must stay below its heap limit (`over-memory`). That is read from the heap profile
+// 1, 2, 4, 8 and more seconds after the plight has begun and ended. The figure varies by some percent for one seed.
 //
 // # Checks
 //
@@ -208,7 +233,8 @@
 //   - `status-wrong`: puts fail while the status reports no problem, or after it said that failover was ready; it
 //     does not name a disaster in 2 minutes.
 //   - `no-recovery`: a problem is left 3 minutes after the last fault.
-//   - `trace-wrong`: a trace is in fragments, has more than 500 spans, or holds a secret.
+//   - `trace-wrong`: a trace is in fragments, has more than 500 spans and 20 for each group of a crowd, or holds a
+//     secret.
 //   - `logs-differ`, `tables-differ`, `accounts-differ`: the nodes of a healthy cluster differ.
 //   - `restore-fails`: a restore fails, although its time lies in the window and no gap is recorded.
 //   - `archive-gap`: the archive records a gap that no full disk explains.

@@ -13,7 +13,7 @@ import (
 // mostSpans is more than any trace needs that has no span for each poll, unless its message is resent.
 const mostSpans = 500
 
-// groupSpans is more than a group of a crowd needs for a message: each delivery that it misses, and its acknowledgement.
+// groupSpans is more than a group of a crowd needs for all deliveries of a message, and for its acknowledgement.
 const groupSpans = 20
 
 // chooseSpans returns a recorder for one run in three. It has dice of its own, so that it changes no plan of faults.

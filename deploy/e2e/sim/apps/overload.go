@@ -146,7 +146,7 @@ func (send sendFunc) try(ctx context.Context, id string, padding []byte) judge.L
 }
 
 // openSender gives the interceptor, which may be nil, to a gRPC producer.
-func (c client) openSender(topic string, s Sender, i grpc.UnaryClientInterceptor) (run func(context.Context), _ sendFunc) {
+func (c client) openSender(topic string, s Sender, i grpc.UnaryClientInterceptor) (func(context.Context), sendFunc) {
 	if s.Classic {
 		return c.openClassicSender(topic)
 	}
