@@ -90,6 +90,9 @@ func TestSeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	play(t, o, *layoutName, *formName, func(result Result) {
+		if o.Crowd {
+			t.Logf("the crowd's proxy has held %d MiB", result.PeakHeap>>20)
+		}
 		if *resultFile == "" {
 			return
 		}

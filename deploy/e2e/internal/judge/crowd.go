@@ -46,9 +46,9 @@ func (c Crowd) Check() []Finding {
 		found = append(found, Findingf(NeedlessClose, "the proxy has closed %d connections of consumers that were reading",
 			c.ClosedWhileReading))
 	}
-	if c.PeakHeap > c.HeapLimit {
-		found = append(found, Findingf(OverMemory, "the proxy's process has held %d MiB, and its heap limit is %d MiB",
-			c.PeakHeap>>20, c.HeapLimit>>20))
+	if c.PeakHeap > c.HeapLimit { // The text leaves the measurement out, which differs between equal histories.
+		found = append(found, Findingf(OverMemory, "the proxy's process has held more than its heap limit of %d MiB",
+			c.HeapLimit>>20))
 	}
 	return found
 }
