@@ -42,6 +42,7 @@ type conn struct {
 	writeWaits chan struct{} // is closed when the Write that waits for its turn goes on; nil: none waits
 
 	unread        int           // bytes that it has sent, and that the peer has not read
+	sent, arrived uint64        // bytes; see Acknowledged
 	windowChanged chan struct{} // wakes the Write that waits for room; nil: none waits
 }
 
@@ -72,6 +73,22 @@ func (c *conn) UnansweredTime() time.Duration {
 		return 0
 	}
 	return time.Since(c.severedAt)
+}
+
+// Acknowledged returns how many bytes have reached the peer's host, in place of TCP_INFO. So a Write that waits on a
+// slow link can be told from one that stands still.
+func (c *conn) Acknowledged() uint64 {
+	defer c.lock()()
+	if c.severedAt.IsZero() {
+		c.arrived = c.sent
+		for _, s := range slices.Backward(c.peer.in) {
+			if passed(s.arrives) {
+				break
+			}
+			c.arrived -= uint64(len(s.data))
+		}
+	}
+	return c.arrived
 }
 
 // arm wakes a Write that waits for room, and sets the timer of a waiting Read.
@@ -213,7 +230,7 @@ func (c *conn) Write(b []byte) (n int, _ error) {
 }
 
 func (c *conn) send(data []byte) {
-	c.unread += len(data)
+	c.unread, c.sent = c.unread+len(data), c.sent+uint64(len(data))
 	if tap := c.host().net.tap; tap != nil && data != nil {
 		tap(c.local, c.remote, data)
 	}

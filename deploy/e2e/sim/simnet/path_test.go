@@ -90,3 +90,22 @@ func TestACutLinkHidesFromAWriteThatThePeerHasClosed(t *testing.T) {
 		p.takes(time.Minute, time.Minute, func() { p.write(p.accepted, "abcdef") })
 	})
 }
+
+func TestBytesAreAcknowledgedWhenTheyArrive(t *testing.T) {
+	withPair(t, func(p pair) {
+		p.client.host.SetPath(p.server.host, Path{Rate: turnSize})
+		p.write(p.accepted, strings.Repeat("x", 3*turnSize))
+		wantAfter := func(pause time.Duration, turns uint64) {
+			p.Helper()
+			time.Sleep(pause)
+			if c, _ := p.accepted.(*conn); c.Acknowledged() != turns*turnSize {
+				p.Errorf("%d bytes are acknowledged, want %d", c.Acknowledged(), turns*turnSize)
+			}
+		}
+		wantAfter(1500*time.Millisecond, 1)
+		heal := p.server.host.Cut(p.client.host)
+		wantAfter(time.Minute, 1)
+		heal()
+		wantAfter(0, 3)
+	})
+}
