@@ -38,8 +38,8 @@ func (r *run) besideFrozenCrowd(ctx context.Context, l *cluster.Launcher) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	startBoth := func(role string) []javaApplication {
-		return []javaApplication{
-			r.startJava(ctx, l, role+"-classic", clients.Classic), r.startJava(ctx, l, role+"-grpc", clients.Java),
+		return []javaApplication{ // The classic consumers come last, as they take most of the processor while idle.
+			r.startJava(ctx, l, role+"-grpc", clients.Java), r.startJava(ctx, l, role+"-classic", clients.Classic),
 		}
 	}
 	healthy, crowds := startBoth("healthy"), startBoth("frozen")
@@ -50,6 +50,7 @@ func (r *run) besideFrozenCrowd(ctx context.Context, l *cluster.Launcher) {
 			must.Get(s.Config.Groups().Create(ctx, &config.Group{Name: a.name}, nil))
 			defer a.open(ctx, s.proxy(), healthyBody)()
 		}
+		timeHealthy(ctx, healthy, timeAlone) // warms the compilers up
 		for i, alone := range timeHealthy(ctx, healthy, timeAlone) {
 			r.Note("crowd: "+healthy[i].name+" without them", "%d failed sends; p99 %v, and %v to the listener",
 				alone.failed, alone.send, alone.delivery)

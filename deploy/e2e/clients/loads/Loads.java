@@ -50,6 +50,7 @@ final class Loads {
     private static final int MESSAGE_GROUPS = 500;
     private static final int LIVE_PER_SECOND = 200;
     private static final int JOIN_UNDER_WAY = 16;
+    private static final int START_ATTEMPTS = 5;
     private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(40);
     static final String REBALANCE_INTERVAL = "rocketmq.client.rebalance.waitInterval";
     /** Each consumer of the command gather completes one of these with its first message. */
@@ -222,10 +223,24 @@ final class Loads {
         System.clearProperty(REBALANCE_INTERVAL);
         for (int number = first; number < first + count; number++) {
             var came = new CompletableFuture<Long>();
-            client.consumer(endpoint, topic, group + "-" + number, "*", USUAL_PULL, came::complete);
+            startOnBusyMachine(group + "-" + number, came::complete);
             FIRST_ARRIVALS.add(came);
         }
         return count + " 0 0 0";
+    }
+
+    /** A start can miss the client's deadline of 3 s while thousands of threads share the processor. */
+    private void startOnBusyMachine(String group, LongConsumer listener) throws Exception {
+        for (int attempt = 1; ; attempt++) {
+            try {
+                client.consumer(endpoint, topic, group, "*", USUAL_PULL, listener);
+                return;
+            } catch (Exception e) {
+                if (attempt == START_ATTEMPTS) {
+                    throw e;
+                }
+            }
+        }
     }
 
     private static String awaitGathered() throws Exception {
