@@ -208,6 +208,7 @@ ci-system: build ## Run the demo, short end-to-end scenes, the simulation and li
 ci-background:
 	@nice -n 19 .ci/stage simulate $(MAKE) simulate SEEDS=8 DURATION=150s FORCED=1 OVERLOAD=0
 	@nice -n 19 .ci/stage overload $(MAKE) simulate OVERLOAD=1 SEEDS=6 LAYOUT=3,sync DURATION=1s
+	@nice -n 19 .ci/stage crowd $(MAKE) simulate CROWD=1 SEEDS=2,3 LAYOUT=sync DURATION=0s DISTANCE=near
 	@nice -n 19 .ci/stage ordinary-day $(MAKE) simulate ORDINARY=1 SEEDS=1 LAYOUT=standby DURATION=6m FAULTS=swap,standby-off,master-crash,master-restart
 	@nice -n 19 .ci/stage simulated-scenes $(BIN)/sim.test -test.timeout 30m
 	@nice -n 19 .ci/stage lint $(MAKE) lint

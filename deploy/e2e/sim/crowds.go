@@ -34,6 +34,8 @@ const (
 	thinRate, uploadQueue, uploadTime = 5e6, time.Second, 5 * time.Second
 	// catchUpBound has room for the 130 s after which a silent push consumer's batch comes again.
 	catchUpBound = 3 * time.Minute
+	// readWindow is how many bytes a proxy reads from one broker group at a time.
+	readWindow = 8 << 20
 	// A healthy producer sends besideSize bytes in each besidePause.
 	besideSize, besidePause = 1000, 200 * time.Millisecond
 )
@@ -111,6 +113,8 @@ type crowdScene struct {
 	host               *simnet.Host // of the crowd
 	site               *apps.Site   // of the crowd
 	seen               judge.Crowd
+	// linkTime is how long a thin link from the master needs for the crowd's messages.
+	linkTime time.Duration
 }
 
 // playCrowd lets hundreds of consumers fail to take their answers, which no other client may notice.
@@ -118,6 +122,12 @@ func (e *episode) playCrowd(ctx context.Context, g *world.Group) impact {
 	p, cost := e.crowd, impact{at: time.Now()}
 	s := &crowdScene{episode: e, proxy: pick(e.dice, e.world.Proxies)}
 	s.seen = judge.Crowd{Messages: p.messages, Patience: e.clientPause(), HeapLimit: world.HeapLimit}
+	if master := e.now.viewOf(g).master; master != nil && e.siteOf(master) != e.siteOf(s.proxy) && e.conditions.far {
+		// The crowd fills the link from the master, where a notice and a read may each wait for a window of its reads.
+		// The manual says so in "Slow and frozen consumers".
+		s.seen.Patience += 2 * readWindow * time.Second / time.Duration(e.conditions.rate)
+		s.linkTime = crowdBytes * time.Second / time.Duration(e.conditions.rate)
+	}
 	for n := range p.groups {
 		s.groups = append(s.groups, &apps.Subscribers{
 			Kind: p.kinds[n%len(p.kinds)], Topic: crowdTopic, Group: fmt.Sprint(crowdTopic, "-", n), Members: p.members,
@@ -127,11 +137,6 @@ func (e *episode) playCrowd(ctx context.Context, g *world.Group) impact {
 		group := fmt.Sprint(besideTopic, "-", kind)
 		s.neighbours = append(s.neighbours, &apps.Subscribers{Kind: kind, Topic: besideTopic, Group: group, Members: 1})
 	}
-	// Only the links of the crowd and of the uploads are thin. Otherwise the crowd's reads would fill a far proxy's link.
-	wide := e.conditions
-	wide.rate = zoneRate
-	e.layPathsOf(wide)
-	defer e.layPaths()
 	if err := s.createTables(ctx, g); err != nil {
 		e.reportf(judge.CallFails, "create the topics and groups of a crowd: %v", err)
 		return cost
@@ -259,7 +264,7 @@ func (s *crowdScene) afflict(ctx context.Context) {
 	began = time.Now()
 	s.watchHeap(func() bool {
 		lacks := func(g *apps.Subscribers) bool { return len(g.Intake().Got) < p.messages }
-		return time.Since(began) >= catchUpBound || !slices.ContainsFunc(s.groups, lacks)
+		return time.Since(began) >= catchUpBound+s.linkTime || !slices.ContainsFunc(s.groups, lacks)
 	})
 	s.logFault("LOAD", "the crowd has read for %v, and the proxy has closed %d of its connections",
 		time.Since(began).Round(time.Second), s.site.ClosedByProxy())

@@ -172,7 +172,7 @@
 //
 // Such a run has log files of 8 MiB, and neither retention nor limited catch-ups. Each process with a proxy plans with
 // a heap of 384 MiB, as in a container of 512 MiB. The run ends with the step `crowd` at one proxy, which takes up to
-// 30 s of CPU time. The servers' links carry 100 MB/s meanwhile. The seed chooses these things:
+// 30 s of CPU time. The seed chooses these things:
 //
 //   - 150 to 400 consumers use the classic protocol, gRPC or both. Each is alone in its group, or one of four members.
 //   - They wait at the ends of their queues, or begin a backlog. The messages have 8 KiB to 4 MB.
@@ -181,6 +181,7 @@
 //
 // A producer of each protocol and a classic, a push and a simple consumer use another topic at the same proxy. None of
 // their requests may fail (`crowded-out`), and each message must come within the 3 s of `noticed` (`client-stalls`).
+// If the crowd fills a thin link from the master, that link's time for 16 MiB is added.
 // No upload may be refused (`needless-refusal`) or fail (`noticed`). The proxy may close no connection of a consumer
 // that reads (`needless-close`). Three minutes after its plight, each group must have all messages (`skipped`).
 //

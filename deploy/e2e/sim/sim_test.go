@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 var (
@@ -83,7 +84,9 @@ func TestSeed(t *testing.T) {
 		t.Skip("it needs -seed")
 	}
 	o := Options{Seed: *seed, Duration: *duration, Ordinary: *ordinary, Brief: *brief, Timeline: os.Stdout}
-	o.Overload, o.Crowd = *overload, *crowd
+	if o.Overload, o.Crowd = *overload, *crowd; o.Crowd {
+		grpcx.PoolBuffers() // The programs do so too, and gRPC's own pool would round 64 KiB up to 1 MiB.
+	}
 	o.Faults = strings.FieldsFunc(*faultNames, func(r rune) bool { return r == ',' })
 	var err error
 	if o.Distance, err = FindDistance(*distance); err != nil {

@@ -137,8 +137,9 @@ func (w *liteWorld) SyncLite(_ context.Context, change *coordinator.LiteChange) 
 	return &coordinator.LiteResult{Token: 7<<32 + w.changes}, nil
 }
 
-func (w *liteWorld) Receive(context.Context, coordinator.Request) (*coordinator.Batch, error) {
+func (w *liteWorld) Receive(_ context.Context, req coordinator.Request) (*coordinator.Batch, error) {
 	batch := &coordinator.Batch{}
+	req.Memory.Widen(0, 1)
 	w.mu.Lock()
 	for _, name := range slices.Sorted(maps.Keys(w.names)) {
 		batch.Messages = append(batch.Messages, coordinator.Delivery{Handle: name})

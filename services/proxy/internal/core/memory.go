@@ -16,11 +16,17 @@ import (
 // receiveMemory is what the reads of one receive at all broker groups have in common.
 type receiveMemory struct {
 	share *overload.Share
-	// lacks is the size of a message that a read has found no memory for, or 0.
-	lacks atomic.Int64
+	// lack is what a read has found no memory for, or nil.
+	lack atomic.Pointer[lack]
 
 	mu      sync.Mutex
 	claimed overload.Reservation // is what the receive has waited for. The first read takes it over.
+}
+
+// lack is the next message at a broker group.
+type lack struct {
+	source *overload.Source
+	bytes  int64
 }
 
 func (m *receiveMemory) takeClaimed() overload.Reservation {
@@ -31,16 +37,16 @@ func (m *receiveMemory) takeClaimed() overload.Reservation {
 	return taken
 }
 
-func (m *receiveMemory) await(n int64, granted func()) {
+func (m *receiveMemory) await(l *lack, granted func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.claimed.Await(n, granted)
+	m.claimed.Await(l.source, l.bytes, granted)
 }
 
 func (m *receiveMemory) isGranted() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.claimed.Ensure(0)
+	return m.claimed.Ensure(nil, 0)
 }
 
 func (m *receiveMemory) releaseClaimed() {
@@ -57,18 +63,20 @@ type batchMemory struct {
 }
 
 // Widen implements coordinator.Memory.
-func (m *batchMemory) Widen(most int64) int64 {
+func (m *batchMemory) Widen(has, most int64) int64 {
 	if !m.isInUse {
 		m.Reservation, m.isInUse = m.receive.memory.takeClaimed(), true
 	}
-	return m.Reservation.Widen(m.source, most)
+	return m.Reservation.Widen(m.source, has, most)
 }
 
 // Ensure implements coordinator.Memory.
-func (m *batchMemory) Ensure(n int64) bool {
-	has := m.Reservation.Ensure(n)
+func (m *batchMemory) Ensure(n int64) bool { return m.ensure(m.source, n) }
+
+func (m *batchMemory) ensure(from *overload.Source, n int64) bool {
+	has := m.Reservation.Ensure(from, n)
 	if !has {
-		m.receive.memory.lacks.Store(n)
+		m.receive.memory.lack.Store(&lack{m.source, n})
 	}
 	return has
 }
@@ -82,6 +90,7 @@ func (m *batchMemory) Release() {
 // fit decompresses the bodies that gRPC clients cannot, and keeps the messages for which there is then memory. It
 // leaves exactly their bytes reserved.
 func (m *batchMemory) fit(b *coordinator.Batch) {
+	m.Keep(m.Bytes())
 	var kept, later int64
 	for _, d := range b.Messages {
 		later += int64(d.GetSize())
@@ -90,8 +99,8 @@ func (m *batchMemory) fit(b *coordinator.Batch) {
 		later -= int64(d.GetSize())
 		plain := m.receive.c.decompress(d)
 		size := int64(d.GetSize()) + int64(len(plain))
-		if all := kept + size + later; m.Widen(all) < all {
-			if i == 0 && m.Ensure(size) {
+		if all := kept + size + later; m.Reservation.Widen(nil, 0, all) < all {
+			if i == 0 && m.ensure(nil, size) {
 				i, kept = 1, replaceBody(d, plain)
 			}
 			b.Truncate(i)

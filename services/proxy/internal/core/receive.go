@@ -116,7 +116,7 @@ func (c *Core) search(
 
 // mustEnd reports whether the member has left its group since the search began, or the receive must wait for memory.
 func (r *receive) mustEnd() bool {
-	return r.memory.lacks.Load() > 0 || r.c.isDismissed(r.terms, r.began)
+	return r.memory.lack.Load() != nil || r.c.isDismissed(r.terms, r.began)
 }
 
 // beforeDeadline returns the end of a wait, or an earlier time that leaves answerTime of the caller's deadline.

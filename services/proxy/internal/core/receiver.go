@@ -129,14 +129,14 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 	}
 	r.unpark()
 	batch, err := r.resume(ctx, terms, named)
-	if n := r.memory.lacks.Swap(0); n > 0 && errors.Is(err, ErrNoMessage) {
-		return Batch{}, r.awaitMemory(ctx, n)
+	if l := r.memory.lack.Swap(nil); l != nil && errors.Is(err, ErrNoMessage) {
+		return Batch{}, r.awaitMemory(ctx, l)
 	}
 	return batch, err
 }
 
-// awaitMemory parks the receive until n bytes are reserved for it. Even a receive without a wait gets a moment for that.
-func (r *Receiver) awaitMemory(ctx context.Context, n int64) error {
+// awaitMemory parks the receive until it has what it lacks. Even a receive without a wait gets a moment for that.
+func (r *Receiver) awaitMemory(ctx context.Context, l *lack) error {
 	if !r.c.Waiting.TakeUpTo(r.cost, r.c.waitingWithReserve()) {
 		r.c.Limits.Reach(overload.LimitWaiting)
 		return ErrFull
@@ -146,7 +146,7 @@ func (r *Receiver) awaitMemory(ctx context.Context, n int64) error {
 	}
 	wake := new(grpcx.Wakeup)
 	r.awaitsMemory = true
-	r.memory.await(n, wake.Fire)
+	r.memory.await(l, wake.Fire)
 	return r.park(ctx, wake, r.left())
 }
 
@@ -178,7 +178,7 @@ func (r *Receiver) resume(ctx context.Context, terms Terms, named string) (Batch
 	}
 	if !front {
 		batch, err := r.poll(ctx, terms, named)
-		if r.left() == 0 || ctx.Err() != nil || r.memory.lacks.Load() > 0 || !errors.Is(err, ErrNoMessage) && !Outage(err) {
+		if r.left() == 0 || ctx.Err() != nil || r.memory.lack.Load() != nil || !errors.Is(err, ErrNoMessage) && !Outage(err) {
 			return batch, err
 		}
 		if err := r.lineUp(ctx, key.lineKey); err != nil {

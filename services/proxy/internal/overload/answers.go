@@ -15,7 +15,7 @@ const (
 	keptPart = 4
 	// sharePart says that a client may hold one in so many of the bytes that are free for large answers.
 	sharePart = 4
-	// smallPart says that an answer is small if it takes at most one in so many of all free bytes.
+	// smallPart says that an answer is small if it takes at most one in so many of the kept bytes that are free.
 	smallPart = 256
 	// trifle is how many bytes a client may hold and still count as holding nothing.
 	trifle = 64 << 10
@@ -31,14 +31,15 @@ type Answers struct {
 	limits *Limits
 	log    *slog.Logger
 
-	used   atomic.Int64
-	queued atomic.Int64 // counts the claims in the two queues.
+	used    atomic.Int64
+	queued  atomic.Int64 // counts the claims in the queues of all sources.
+	isShort atomic.Bool  // A queued claim lacks only memory.
 
-	mu sync.Mutex // guards the following, and the fields of shares that say so.
-	// prompt and slow have a *claim of each client that waits, by the speed of that client.
-	prompt, slow list.List
-	grants       int
-	newestFirst  bool // The last inspection has ended connections.
+	mu      sync.Mutex // guards the following, and the fields of shares and sources that say so.
+	sources []*Source  // has each source with queued claims, in the order of their turns.
+	// newestFirst says that the last inspection has ended connections. The older claims then probably come from the
+	// same frozen crowd.
+	newestFirst bool
 	// watched has the clients that have had unwritten answers since the last inspection.
 	watched    map[*Share]struct{}
 	inspection *time.Timer // is nil while no client is watched.
@@ -83,7 +84,7 @@ type Share struct {
 
 	// Answers.mu guards the following.
 	deferred list.List // has each *claim that waits for the client's earlier claims or answers.
-	isQueued bool      // One of its claims is in a queue of the budget.
+	isQueued bool      // One of its claims is in a queue.
 	progress uint64
 	// movedAt is when the client was last seen to take bytes, and slowAt when it was last seen to lag behind.
 	movedAt, slowAt time.Time
@@ -129,31 +130,40 @@ func (s *Share) take(n int64) {
 }
 
 func (s *Share) give(n int64) {
-	s.take(-n)
-	if a := s.answers; s.claims.Load() > 0 || a.queued.Load() > 0 {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		s.advanceClaims()
-		a.grantClaims()
+	if s.take(-n); s.claims.Load() > 0 || s.answers.queued.Load() > 0 {
+		s.advance()
 	}
 }
 
-// offer returns how many further bytes the client can have without harm to anyone. reading counts as used once more.
-func (s *Share) offer(reading int64) int64 {
+// advance grants the claims for which there is room now.
+func (s *Share) advance() {
+	s.answers.mu.Lock()
+	defer s.answers.mu.Unlock()
+	s.advanceClaims()
+	s.answers.grantClaims()
+}
+
+// smallOffer returns the size up to which an answer is small, and may use the part that is kept for that. The bytes
+// of small reads under way, `reading`, count as used once more.
+func (s *Share) smallOffer(reading int64) int64 {
+	if s.unwritten.Load() > trifle {
+		return 0
+	}
 	a := s.answers
-	var n int64
-	if s.unwritten.Load() <= trifle {
-		n = (a.size - a.used.Load() - reading) / smallPart
+	return (min(a.size-a.used.Load(), a.size/keptPart) - reading) / smallPart
+}
+
+// largeOffer returns how many further bytes the client can have without harm to anyone.
+func (s *Share) largeOffer() int64 {
+	if !s.mayOvertake() {
+		return 0
 	}
-	if s.mayOvertake() {
-		n = max(n, (a.freeForLarge()-reading)/sharePart-s.held.Load())
-	}
-	return max(n, 0)
+	return s.answers.freeForLarge()/sharePart - s.held.Load()
 }
 
 // mayOvertake reports whether a large answer may do without a claim.
 func (s *Share) mayOvertake() bool {
-	return s.answers.queued.Load() == 0 && s.claims.Load() == 0 && s.unwritten.Load() < s.maxUnwritten
+	return !s.answers.isShort.Load() && s.claims.Load() == 0 && s.unwritten.Load() < s.maxUnwritten
 }
 
 // isWithinShare reports whether a client that holds so many bytes may ask for n more.

@@ -19,6 +19,7 @@ const (
 // client is a connection with its share. Closing it drops its answers.
 type client struct {
 	*Share
+	answers  *testAnswers
 	progress atomic.Uint64
 	aborted  atomic.Bool
 }
@@ -32,10 +33,18 @@ func (c *client) Abort() {
 	}
 }
 
-func newAnswers() *Answers { return NewAnswers(budget, new(Limits), slog.New(slog.DiscardHandler)) }
+// testAnswers is a budget with one broker group.
+type testAnswers struct {
+	*Answers
+	source Source
+}
 
-func newClient(a *Answers) *client {
-	c := new(client)
+func newAnswers() *testAnswers {
+	return &testAnswers{Answers: NewAnswers(budget, new(Limits), slog.New(slog.DiscardHandler))}
+}
+
+func newClient(a *testAnswers) *client {
+	c := &client{answers: a}
 	c.Share = a.NewShare(c, 0)
 	return c
 }
@@ -44,9 +53,9 @@ func newClient(a *Answers) *client {
 func (c *client) answer(n int64) time.Duration {
 	began, r := time.Now(), c.Reserve()
 	defer r.Release()
-	if !r.Ensure(n) {
+	if !r.Ensure(&c.answers.source, n) {
 		granted := make(chan struct{})
-		r.Await(n, func() { close(granted) })
+		r.Await(&c.answers.source, n, func() { close(granted) })
 		select {
 		case <-granted:
 		case <-time.After(time.Minute):
@@ -58,7 +67,7 @@ func (c *client) answer(n int64) time.Duration {
 }
 
 // freeze gives each client of a crowd one answer that it never reads.
-func freeze(a *Answers, count int, size int64, all *sync.WaitGroup) (crowd []*client) {
+func freeze(a *testAnswers, count int, size int64, all *sync.WaitGroup) (crowd []*client) {
 	for range count {
 		c := newClient(a)
 		crowd = append(crowd, c)
@@ -157,12 +166,12 @@ func TestOneClientLeavesMostOfTheMemoryToOthers(t *testing.T) {
 	a, greedy := newAnswers(), make([]Reservation, 512)
 	c := newClient(a)
 	for i := range greedy {
-		if greedy[i] = c.Reserve(); !greedy[i].Ensure(large) {
-			greedy[i].Await(large, func() {})
+		if greedy[i] = c.Reserve(); !greedy[i].Ensure(nil, large) {
+			greedy[i].Await(new(Source), large, func() {})
 		}
 	}
 	other := newClient(a).Reserve()
-	if a.Used() > budget/4 || !other.Ensure(4*large) {
+	if a.Used() > budget/4 || !other.Ensure(nil, 4*large) {
 		t.Errorf("one client holds %d bytes", a.Used())
 	}
 }
@@ -172,17 +181,48 @@ func TestReadsThatHangLeaveMemoryToOtherBrokerGroups(t *testing.T) {
 	a := newAnswers()
 	for range 10_000 {
 		r := newClient(a).Reserve()
-		r.Widen(&hanging, large)
+		r.Widen(&hanging, 0, large)
+		r.Await(&hanging, large, func() {})
 	}
 	for i := range 16 {
-		if r := newClient(a).Reserve(); r.Widen(&healthy, 256<<10) != 256<<10 {
+		if r := newClient(a).Reserve(); r.Widen(&healthy, 0, 256<<10) != 256<<10 {
 			t.Fatalf("read %d at another broker group gets %d bytes", i, r.Bytes())
 		}
 	}
 }
 
+func TestLargeReadsAtABrokerGroupLeaveItsSmallOnesTheirRoom(t *testing.T) {
+	var source Source
+	a := newAnswers()
+	for range 100 {
+		r := newClient(a).Reserve()
+		r.Await(&source, large, func() {})
+	}
+	r := newClient(a).Reserve()
+	first := r.Widen(&source, 0, large)
+	if again := r.Widen(&source, 0, large); first < 32<<10 || again != first {
+		t.Errorf("a read gets %d bytes, and then %d", first, again)
+	}
+}
+
+func TestLargeReadsTakeTurnsInTheWindowOfTheirBrokerGroup(t *testing.T) {
+	var reads []*Reservation
+	a, granted := newAnswers(), 0
+	for range 20 {
+		r := newClient(a).Reserve()
+		r.Await(&a.source, large, func() { granted++ })
+		reads = append(reads, &r)
+	}
+	for ended, r := range reads[:10] {
+		if !r.Ensure(&a.source, large) || granted != readWindow/large+ended {
+			t.Fatalf("%d reads have begun when %d have ended", granted, ended)
+		}
+		r.Keep(large)
+	}
+}
+
 func TestAnAnswerLargerThanTheBudgetIsGranted(t *testing.T) {
-	if r := newClient(newAnswers()).Reserve(); !r.Ensure(2 * budget) {
+	if r := newClient(newAnswers()).Reserve(); !r.Ensure(new(Source), 2*budget) {
 		t.Error("it must wait at an idle proxy")
 	}
 }
@@ -191,7 +231,7 @@ func TestAnAnswerLargerThanTheBudgetIsGranted(t *testing.T) {
 func TestRandomStepsKeepTheAccounts(t *testing.T) {
 	for seed := range uint64(40) {
 		dice, a := rand.New(rand.NewPCG(seed, 0)), newAnswers()
-		var source Source
+		var sources [2]Source
 		reservations, waits := make([]Reservation, 200), make([]bool, 200)
 		shares := make([]*Share, 1+dice.IntN(40))
 		for i := range shares {
@@ -201,6 +241,7 @@ func TestRandomStepsKeepTheAccounts(t *testing.T) {
 			reservations[i] = shares[i%len(shares)].Reserve()
 		}
 		for range 3000 {
+			source := &sources[dice.IntN(2)]
 			i, n := dice.IntN(len(reservations)), 1+dice.Int64N(1<<(10+dice.IntN(13)))
 			switch r, step := &reservations[i], dice.IntN(6); {
 			case step == 0:
@@ -209,15 +250,15 @@ func TestRandomStepsKeepTheAccounts(t *testing.T) {
 			case step == 1:
 				r.share.Written(min(n, r.share.Unwritten()))
 			case waits[i]:
-			case step == 2 && r.Ensure(0):
-				r.Widen(&source, n)
-			case step == 3 && r.Ensure(0):
+			case step == 2 && r.Ensure(nil, 0):
+				r.Widen(source, n/3, n)
+			case step == 3 && r.Ensure(nil, 0):
 				n = r.Bytes()
 				r.share.Queued(n)
 				r.Release()
-			case !r.Ensure(n):
+			case !r.Ensure(source, n):
 				waits[i] = true
-				r.Await(n, func() { waits[i] = false })
+				r.Await(source, n, func() { waits[i] = false })
 			}
 			if a.Used() > budget {
 				t.Fatalf("seed %d: %d bytes are used", seed, a.Used())
@@ -233,7 +274,7 @@ func TestRandomStepsKeepTheAccounts(t *testing.T) {
 				}
 			}
 		}
-		if slices.Contains(waits, true) || a.Used() != 0 || source.reserved.Load() != 0 || a.queued.Load() != 0 {
+		if slices.Contains(waits, true) || a.Used() != 0 || sources[0].small.Load()|sources[1].large.Load() != 0 || a.queued.Load() != 0 {
 			t.Fatalf("seed %d: claims wait: %t; %d bytes are used", seed, slices.Contains(waits, true), a.Used())
 		}
 	}

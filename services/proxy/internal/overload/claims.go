@@ -2,12 +2,14 @@ package overload
 
 import (
 	"container/list"
+	"slices"
 	"sync/atomic"
 	"time"
 )
 
 // A claim first waits for its own client: until the client's earlier claims are granted, and enough of its answers are
-// written. It then joins a queue of the budget. So each client has at most one claim there, and clients take turns.
+// written. It then joins a queue at its source, for memory and for the source's window. So each client has at most one
+// claim in a queue, and clients take turns, as do the sources.
 
 // slowTurn says that one in so many grants goes to a slow client although prompt ones wait. A prompt client gives its
 // memory back at once, so it loses little by that, and slow ones lose little by letting it go first.
@@ -16,6 +18,7 @@ const slowTurn = 8
 // claim is an answer that waits for memory. Answers.mu guards its place.
 type claim struct {
 	share     *Share
+	source    *Source
 	bytes     int64
 	granted   func()
 	isGranted atomic.Bool
@@ -25,8 +28,8 @@ type claim struct {
 	queuedAt time.Time
 }
 
-func (s *Share) claim(n int64, granted func()) *claim {
-	c, a := &claim{share: s, bytes: n, granted: granted}, s.answers
+func (s *Share) claim(from *Source, n int64, granted func()) *claim {
+	c, a := &claim{share: s, source: from, bytes: n, granted: granted}, s.answers
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s.claims.Add(1)
@@ -54,59 +57,80 @@ func (c *claim) withdraw() bool {
 
 // advanceClaims grants the client's next claims if they are small, and else puts one into a queue.
 func (s *Share) advanceClaims() {
-	for a := s.answers; !s.isQueued && s.deferred.Len() > 0; {
-		c := claimAt(s.deferred.Front())
-		switch {
+	for !s.isQueued && s.deferred.Len() > 0 {
+		switch c := claimAt(s.deferred.Front()); {
 		case !s.isWithinShare(s.held.Load(), c.bytes):
 			return
-		case c.bytes <= s.offer(0):
+		case c.bytes <= s.smallOffer(0):
 			c.grant()
-			continue
+		default:
+			c.joinQueue()
 		}
-		s.deferred.Remove(c.place)
-		if c.in, c.queuedAt = &a.prompt, time.Now(); c.queuedAt.Sub(s.slowAt) < slowFor {
-			c.in = &a.slow
-		}
-		c.place, s.isQueued = c.in.PushBack(c), true
-		a.queued.Add(1)
+	}
+}
+
+func (c *claim) joinQueue() {
+	s, from := c.share, c.source
+	s.deferred.Remove(c.place)
+	if c.in, c.queuedAt = &from.prompt, time.Now(); c.queuedAt.Sub(s.slowAt) < slowFor {
+		c.in = &from.slow
+	}
+	c.place, s.isQueued = c.in.PushBack(c), true
+	s.answers.queued.Add(1)
+	if from.queued.Add(1) == 1 {
+		s.answers.sources = append(s.answers.sources, from)
 	}
 }
 
 // grantClaims grants the queued claims in their order, as long as they fit.
 func (a *Answers) grantClaims() {
-	for c := a.nextClaim(); c != nil && a.fits(c.bytes); c = a.nextClaim() {
-		a.grants++
+	c := a.nextClaim()
+	for ; c != nil && a.fits(c.bytes); c = a.nextClaim() {
+		c.source.grants++
+		i := slices.Index(a.sources, c.source)
+		a.sources = append(slices.Delete(a.sources, i, i+1), c.source)
 		c.grant()
 		c.share.advanceClaims()
 	}
+	a.isShort.Store(c != nil)
 }
 
-// nextClaim returns nil if no claim is queued. While connections are being ended, the older claims probably come from
-// the same frozen crowd, so the newest goes first.
+// nextClaim returns the next claim of the first source whose window has room for it, or nil.
 func (a *Answers) nextClaim() *claim {
-	switch {
-	case a.slow.Len() > 0 && (a.prompt.Len() == 0 || a.grants%slowTurn == 0):
-		return claimAt(a.slow.Front())
-	case a.prompt.Len() == 0:
-		return nil
-	case a.newestFirst:
-		return claimAt(a.prompt.Back())
+	for _, from := range a.sources {
+		if c := from.nextClaim(a.newestFirst); hasRoom(from.large.Load(), c.bytes) {
+			return c
+		}
 	}
-	return claimAt(a.prompt.Front())
+	return nil
+}
+
+func (from *Source) nextClaim(newestFirst bool) *claim {
+	switch {
+	case from.slow.Len() > 0 && (from.prompt.Len() == 0 || from.grants%slowTurn == 0):
+		return claimAt(from.slow.Front())
+	case newestFirst:
+		return claimAt(from.prompt.Back())
+	}
+	return claimAt(from.prompt.Front())
 }
 
 func (c *claim) grant() {
 	c.leave()
 	c.share.take(c.bytes)
+	c.share.answers.countAt(c.source, c.bytes).Add(c.bytes)
 	c.isGranted.Store(true)
 	c.granted()
 }
 
 func (c *claim) leave() {
-	s := c.share
+	s, a := c.share, c.share.answers
 	if c.in != &s.deferred {
 		s.isQueued = false
-		s.answers.queued.Add(-1)
+		a.queued.Add(-1)
+		if c.source.queued.Add(-1) == 0 {
+			a.sources = slices.DeleteFunc(a.sources, func(other *Source) bool { return other == c.source })
+		}
 	}
 	c.in.Remove(c.place)
 	c.in = nil

@@ -3,7 +3,7 @@
 //
 //	memory.go          how the heap is divided, and the plain Budget
 //	answers.go         the budget for the answers of both protocols, and each client's share of it
-//	reservation.go     memory for one answer, from before its read
+//	reservation.go     memory for one answer, and the window of a broker group's reads
 //	claims.go          the order in which waiting answers get memory
 //	stalls.go          which clients are slow, and which connections are ended
 //	bodies.go          the turns of large bodies of sends

@@ -1,7 +1,6 @@
 package overload
 
 import (
-	"container/list"
 	"log/slog"
 	"slices"
 	"time"
@@ -60,11 +59,11 @@ func (a *Answers) chooseConnectionsToEnd(now time.Time) []*Share {
 	} else {
 		a.inspection.Reset(inspectEvery)
 	}
-	if hasWaitedLong(&a.prompt, now) || hasWaitedLong(&a.slow, now) {
+	if c := a.nextClaim(); c != nil && now.Sub(c.queuedAt) >= longWait {
 		a.limits.Reach(LimitAnswers)
 	}
 	count := 0
-	if a.queued.Load() > 0 || a.freeForLarge() < a.forLarge()/8 {
+	if a.isShort.Load() || a.freeForLarge() < a.forLarge()/8 {
 		slices.SortFunc(stalled, func(x, y *Share) int { return x.movedAt.Compare(y.movedAt) })
 		for ; count < len(stalled) && held > a.forLarge()/2; count++ {
 			held -= stalled[count].unwritten.Load()
@@ -72,10 +71,6 @@ func (a *Answers) chooseConnectionsToEnd(now time.Time) []*Share {
 	}
 	a.newestFirst = count > 0
 	return stalled[:count]
-}
-
-func hasWaitedLong(queue *list.List, now time.Time) bool {
-	return queue.Len() > 0 && now.Sub(claimAt(queue.Front()).queuedAt) >= longWait
 }
 
 // standsStill looks at a watched client, and forgets one that has nothing to read. It needs Answers.mu.

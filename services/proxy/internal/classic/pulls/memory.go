@@ -25,7 +25,7 @@ type readFunc func(
 
 // ensureMemory returns errLacksMemory unless the pull has the memory for its next message, as far as that is known.
 func (p *pull) ensureMemory() error {
-	if !p.memory.Ensure(max(p.neededBytes, 1)) {
+	if !p.memory.Ensure(&p.broker.Reads, max(p.neededBytes, 1)) {
 		return errLacksMemory
 	}
 	return nil
@@ -35,7 +35,7 @@ func (p *pull) ensureMemory() error {
 func (p *pull) reserveFor(req *storagev1.GetRequest) *storagev1.GetRequest {
 	// A queue of large messages would otherwise need two reads for each.
 	usual := max(int64(req.GetMaxBytes()), int64(p.cursor.lastAnswerBytes.Load())*9/8)
-	req.ReservedBytes = int32(max(p.memory.Widen(&p.broker.Reads, usual), 1))
+	req.ReservedBytes = int32(max(p.memory.Widen(&p.broker.Reads, 0, usual), 1))
 	req.MaxBytes = min(req.GetMaxBytes(), req.GetReservedBytes())
 	return req
 }
@@ -45,7 +45,7 @@ func (p *pull) readWithinMemory(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room consume.Padding, read readFunc,
 ) (consume.ReadResult, error) {
 	got, err := read(ctx, by, p.reserveFor(req), room)
-	if n := got.GetNeededBytes(); n > 0 && p.memory.Ensure(int64(n)) {
+	if n := got.GetNeededBytes(); n > 0 && p.memory.Ensure(&p.broker.Reads, int64(n)) {
 		return read(ctx, by, p.reserveFor(req), room)
 	}
 	return got, err
@@ -55,10 +55,11 @@ func (p *pull) readWithinMemory(
 // for another pull, or have come from a cache.
 func (p *pull) fitIntoMemory(got consume.ReadResult) error {
 	size := int64(got.RecordBytes())
-	if got.GetNeededBytes() > 0 || !p.memory.Ensure(size) {
+	if got.GetNeededBytes() > 0 || !p.memory.Ensure(nil, size) {
 		p.neededBytes = max(int64(got.GetNeededBytes()), firstRecordBytes(got))
 		return errLacksMemory
 	}
+	p.memory.Keep(size)
 	if p.neededBytes = 0; size > 0 {
 		p.cursor.lastAnswerBytes.Store(int32(size))
 	}
@@ -89,7 +90,7 @@ func (p *pull) awaitMemory() (wire.Answer, error) {
 		return wire.Answer{}, err
 	}
 	p.neededBytes = cmp.Or(p.neededBytes, leastClaim)
-	p.memory.Await(p.neededBytes, p.wake)
+	p.memory.Await(&p.broker.Reads, p.neededBytes, p.wake)
 	return wire.Answer{}, errLacksMemory
 }
 
