@@ -51,9 +51,11 @@ func (r *Reservation) Widen(from *Source, has, most int64) int64 {
 	s := r.share
 	small, large := s.smallOffer(0), s.largeOffer()
 	if from != nil {
-		small, large = s.smallOffer(from.small.Load()), min(large, (readWindow-from.large.Load())/sharePart)
-		if from.queued.Load() > 0 {
+		small = s.smallOffer(from.small.Load())
+		if reading := from.large.Load(); from.queued.Load() > 0 {
 			large = 0
+		} else if reading > r.reading { // A read that is alone may exceed the window.
+			large = min(large, (readWindow-reading)/sharePart)
 		}
 	}
 	if n := min(most-r.bytes, max(small-r.bytes, large)); n > 0 {
