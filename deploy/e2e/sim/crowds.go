@@ -115,6 +115,8 @@ type crowdScene struct {
 	seen               judge.Crowd
 	// linkTime is how long a thin link from the master needs for the crowd's messages.
 	linkTime time.Duration
+	// lagTime is how long the healthy consumers may lag because of that.
+	lagTime time.Duration
 }
 
 // playCrowd lets hundreds of consumers fail to take their answers, which no other client may notice.
@@ -122,11 +124,8 @@ func (e *episode) playCrowd(ctx context.Context, g *world.Group) impact {
 	p, cost := e.crowd, impact{at: time.Now()}
 	s := &crowdScene{episode: e, proxy: pick(e.dice, e.world.Proxies)}
 	s.seen = judge.Crowd{Messages: p.messages, Patience: e.clientPause(), HeapLimit: world.HeapLimit}
-	if master := e.now.viewOf(g).master; master != nil && e.siteOf(master) != e.siteOf(s.proxy) && e.conditions.far {
-		// The crowd fills the link from the master, where a notice and a read may each wait for a window of its reads.
-		// The manual says so in "Slow and frozen consumers".
-		s.seen.Patience += 2 * readWindow * time.Second / time.Duration(e.conditions.rate)
-		s.linkTime = crowdBytes * time.Second / time.Duration(e.conditions.rate)
+	if master := e.now.viewOf(g).master; master != nil && e.conditions.far && e.siteOf(master) != e.siteOf(s.proxy) {
+		s.shareLinkFromMaster(e.conditions.rate)
 	}
 	for n := range p.groups {
 		s.groups = append(s.groups, &apps.Subscribers{
@@ -150,6 +149,18 @@ func (e *episode) playCrowd(ctx context.Context, g *world.Group) impact {
 		e.checkStored(ctx, s.broker, load, slices.Concat(uploads, s.seen.Sends))
 	}
 	return cost
+}
+
+// shareLinkFromMaster allows for a crowd that fills a distant proxy's link, as the manual does in "Slow and frozen
+// consumers". A notice and a read may each wait for a window of the crowd's reads. On the thinnest link, a consumer's
+// share can be less than it needs, so it may lag until the crowd has read.
+func (s *crowdScene) shareLinkFromMaster(rate int) {
+	s.linkTime = crowdBytes * time.Second / time.Duration(rate)
+	if rate > thinRate {
+		s.seen.Patience += 2 * readWindow * time.Second / time.Duration(rate)
+	} else {
+		s.lagTime = s.linkTime
+	}
 }
 
 func (s *crowdScene) createTables(ctx context.Context, g *world.Group) (err error) {
@@ -212,7 +223,8 @@ func (s *crowdScene) play(ctx context.Context) (uploads judge.LoadSends) {
 	s.afflict(ctx)
 	close(sending)
 	producers.Wait()
-	time.Sleep(s.seen.Patience)
+	time.Sleep(s.seen.Patience + s.lagTime/10) // The link is free again.
+	s.seen.Patience += s.lagTime
 	s.seen.Sends, s.seen.Groups, s.seen.Neighbours = slices.Concat(sends[:]...), intakes(s.groups), intakes(s.neighbours)
 	return slices.Concat(uploaded[:]...)
 }

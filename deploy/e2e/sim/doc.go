@@ -181,7 +181,7 @@
 //
 // A producer of each protocol and a classic, a push and a simple consumer use another topic at the same proxy. None of
 // their requests may fail (`crowded-out`), and each message must come within the 3 s of `noticed` (`client-stalls`).
-// If the crowd fills a thin link from the master, that link's time for 16 MiB is added.
+// If the crowd fills a far link from the master, that link's time for 16 MiB is added, or at 5 MB/s for all messages.
 // No upload may be refused (`needless-refusal`) or fail (`noticed`). The proxy may close no connection of a consumer
 // that reads (`needless-close`). Three minutes after its plight, each group must have all messages (`skipped`).
 //
