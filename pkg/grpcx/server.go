@@ -180,7 +180,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())
 	if o.WatchLateAnswers {
-		creds = watching{creds, s.draining.Done()}
+		creds = watching{creds, s.draining.Done(), new(Pacer)}
 	}
 	if o.MayTurnAway {
 		creds = admitting{creds, &s.clients}

@@ -27,6 +27,7 @@ const (
 type watching struct {
 	credentials.TransportCredentials
 	stopping <-chan struct{}
+	readers  *Pacer
 }
 
 func (w watching) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
@@ -34,7 +35,9 @@ func (w watching) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	if err != nil {
 		return nil, nil, err
 	}
-	return newWatchedConn(conn, raw, w.stopping), info, nil
+	watched := newWatchedConn(conn, raw, w.stopping)
+	watched.readers = w.readers
+	return watched, info, nil
 }
 
 func (w watching) Clone() credentials.TransportCredentials { return w }
@@ -50,6 +53,7 @@ type watchedConn struct {
 	socket   syscall.RawConn // is nil unless raw is TCP.
 	written  atomic.Uint64
 	backlog  backlog
+	readers  *Pacer // holds back the connections that have a backlog.
 
 	mu      sync.Mutex
 	check   *time.Timer // runs checkPeer
@@ -86,6 +90,11 @@ func (c *watchedConn) LocalAddr() net.Addr { return watchedAddr{c.Conn.LocalAddr
 
 func (c *watchedConn) Read(b []byte) (int, error) {
 	c.started.Do(func() { clearUserTimeout(c.socket) }) // gRPC has set it to the timeout of its pings by now.
+
+	// Hundreds of readers that never block would starve the calls that they have read.
+	if c.backlog.since.Load() != 0 {
+		c.readers.Pass()
+	}
 	n, err := c.Conn.Read(b)
 	c.state.noteRead(err)
 	c.backlog.noteRead(c.socket, n)
