@@ -293,6 +293,24 @@ func TestDirectories(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
+func TestExchange(t *testing.T) {
+	both(t, func(t *testing.T, d disk) {
+		for _, name := range []string{"a", "b"} {
+			_, err := d.open(t, name, create).WriteAt([]byte(name), 0)
+			testkit.Must(t, err)
+		}
+		err := d.Exchange(d.path("a"), d.path("b"))
+		if errors.Is(err, errors.ErrUnsupported) {
+			t.Skip(err)
+		}
+		testkit.Must(t, err)
+		if a, b := contents(t, d.open(t, "a", os.O_RDONLY)), contents(t, d.open(t, "b", os.O_RDONLY)); a[0] != 'b' || b[0] != 'a' {
+			t.Errorf("got %q and %q", a, b)
+		}
+		testkit.WantError(t, d.Exchange(d.path("a"), d.path("c")), fs.ErrNotExist)
+	})
+}
+
 func TestRename(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
 		testkit.Must(t, d.MkdirAll(d.path("x"), 0o755))

@@ -109,3 +109,14 @@ func (o *osFile) Fd() (uintptr, bool) {
 	}
 	return uintptr(o.fd), true
 }
+
+func (osFS) Exchange(a, b string) error {
+	err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
+	if errors.Is(err, unix.EINVAL) { // That is how a file system refuses the flag.
+		err = errors.ErrUnsupported
+	}
+	if err != nil {
+		return classify(b, &os.LinkError{Op: "exchange", Old: a, New: b, Err: err})
+	}
+	return nil
+}

@@ -2,7 +2,10 @@
 
 package vfs
 
-import "bytes"
+import (
+	"bytes"
+	"errors"
+)
 
 // Run is empty, because only Linux says whether the page cache has survived.
 func Run(string) string { return "" }
@@ -45,3 +48,5 @@ func (o *osFile) Sync() error { return classify(o.f.Name(), o.f.Sync()) }
 
 // Fd gives no descriptor, so that callers make none of their Linux system calls.
 func (o *osFile) Fd() (uintptr, bool) { return 0, false }
+
+func (osFS) Exchange(string, string) error { return errors.ErrUnsupported }

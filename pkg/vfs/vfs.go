@@ -60,6 +60,9 @@ type FS interface {
 	Stat(name string) (Info, error)
 	// Rename replaces newName; it is durable only after SyncDir of both directories.
 	Rename(oldName, newName string) error
+	// Exchange swaps two files in one step; it is durable only after SyncDir of both directories. Without Linux, or on
+	// a file system that cannot do it, the error is errors.ErrUnsupported.
+	Exchange(a, b string) error
 	// Remove deletes a file or an empty directory; durable only after SyncDir.
 	Remove(name string) error
 	RemoveAll(name string) error

@@ -285,6 +285,25 @@ func (f *FS) rename(oldName, newName string) error {
 	return nil
 }
 
+// Exchange implements vfs.FS. It counts as a rename.
+func (f *FS) Exchange(a, b string) error {
+	act, err := f.begin(Op{Kind: KindRename, Name: a, To: b})
+	if err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	dirA, baseA, errA := f.parent(a)
+	dirB, baseB, errB := f.parent(b)
+	if errA != nil || errB != nil || dirA.entries[baseA] == nil || dirB.entries[baseB] == nil {
+		return act.end(&os.LinkError{Op: "exchange", Old: a, New: b, Err: syscall.ENOENT})
+	}
+	fileA, fileB := dirA.entries[baseA], dirB.entries[baseB]
+	dirA.set(baseA, fileB)
+	dirB.set(baseB, fileA)
+	return act.end(nil)
+}
+
 func replaceable(n, there node) error {
 	_, isDir := n.(*dir)
 	d, overDir := there.(*dir)

@@ -30,31 +30,32 @@ func (l *Log) SaveHard(h raft.HardState) error {
 }
 
 func (l *Log) saveHard(h raft.HardState) error {
-	return l.withSpare(func() error {
-		if h.Starts != l.hard.Starts { // first: a vote that was regained with the old count would be taken again
-			if err := meta.WriteStarts(l.fsys, l.root, h.Starts); err != nil {
-				return err
-			}
-			if l.hard.Starts = h.Starts; l.hard == h {
-				return nil
-			}
-		}
-		if h.Group.ID != l.hard.Group.ID { // first: a term without the id would count as another group's
-			if err := meta.WriteGroup(l.fsys, l.root, h.Group.ID); err != nil {
-				return err
-			}
-		}
-		if err := meta.WriteHard(l.fsys, l.root, h); err != nil {
+	if h.Starts != l.hard.Starts { // first: a vote that was regained with the old count would be taken again
+		if err := meta.WriteStarts(l.fsys, l.root, h.Starts); err != nil {
 			return err
 		}
-		l.hard = h
-		return meta.WriteTerm(l.fsys, l.root, meta.Term{Term: h.Term, Vote: h.Vote})
-	})
+		if l.hard.Starts = h.Starts; l.hard == h {
+			return nil
+		}
+	}
+	if h.Group.ID != l.hard.Group.ID { // first: a term without the id would count as another group's
+		if err := meta.WriteGroup(l.fsys, l.root, h.Group.ID); err != nil {
+			return err
+		}
+	}
+	if err := meta.WriteHard(l.fsys, l.root, h); err != nil {
+		return err
+	}
+	l.hard = h
+	return meta.WriteTerm(l.fsys, l.root, meta.Term{Term: h.Term, Vote: h.Vote})
 }
 
-// writeLog replaces tandem/log, also on a full disk.
-func (l *Log) writeLog(k meta.Log) error {
-	return l.withSpare(func() error { return meta.WriteLog(l.fsys, l.root, k) })
+// KeepReserves sets space aside for the small files, if there is room. Call it now and then. It reports no error: the
+// log works without the space, and any other failure ends the log.
+func (l *Log) KeepReserves() {
+	if l.usable() == nil {
+		_ = l.survive(meta.KeepReserves(l.fsys, l.root))
+	}
 }
 
 // Bootstrap makes an empty node, on an operator's order, a voter of a new group; ErrNotEmpty for any other.
@@ -101,7 +102,7 @@ func (l *Log) begin() error {
 }
 
 func (l *Log) saveLog(k meta.Log) error {
-	if err := l.writeLog(k); err != nil {
+	if err := meta.WriteLog(l.fsys, l.root, k); err != nil {
 		return l.survive(err)
 	}
 	l.known = k

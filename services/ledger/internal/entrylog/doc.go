@@ -19,7 +19,7 @@
 // the end of the log are zero, so truncated entries cannot reappear.
 //
 // On a full disk a write fails with vfs.ErrNoSpace before it changes anything, and the log continues once there is space.
-// Reserve checks for space before a batch is accepted. Promises, truncations and purges use space that KeepSpare has
+// Reserve checks for space before a batch is accepted. Promises, truncations and purges use space that KeepReserves has
 // set aside. After any other failed write, and after a failed sync, the log is faulted (ErrFaulted): it
 // writes nothing more, repeats no sync, and still answers reads.
 //

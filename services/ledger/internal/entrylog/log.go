@@ -110,8 +110,6 @@ type Log struct {
 	committed raft.Index      // as last passed to Checkpoint
 	progress  []meta.Progress // as last passed to NoteProgress
 
-	spare spare
-
 	unlinkedMu sync.Mutex
 	unlinked   []*mappedfile.File // purged files that are not closed yet
 

@@ -85,7 +85,7 @@ func (l *Log) saveBase(base meta.Point, floor raft.Index) error {
 		}
 		k.Mark = base
 	}
-	if err := l.writeLog(k); err != nil {
+	if err := meta.WriteLog(l.fsys, l.root, k); err != nil {
 		return l.survive(err)
 	}
 	l.setCommitted(k.Committed)

@@ -93,7 +93,7 @@ func TestFullToTheLastByte(t *testing.T) {
 			fsys.SetQuota(fsys.Used())
 			testkit.WantError(t, do(l), vfs.ErrNoSpace)
 			fsys.SetQuota(0)
-			l.KeepSpare()
+			l.KeepReserves()
 			fsys.SetQuota(fsys.Used())
 			if err := do(l); err != nil {
 				t.Error(err)

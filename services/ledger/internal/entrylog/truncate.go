@@ -86,7 +86,7 @@ func (l *Log) truncate(c meta.Truncation) error {
 	if l.synced.Index > c.Index || c.Reset {
 		l.synced = c.Point
 	}
-	return l.writeLog(l.known)
+	return meta.WriteLog(l.fsys, l.root, l.known)
 }
 
 // settled returns k after its truncation.

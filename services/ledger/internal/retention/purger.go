@@ -39,7 +39,7 @@ type Log interface {
 	Sync() error
 	Excess(size int64) raft.Index
 	Purge(last, floor raft.Index) error
-	KeepSpare()
+	KeepReserves()
 	Err() error
 }
 
@@ -82,7 +82,7 @@ type Purger struct {
 func Open(o Options, committed raft.Index, log Log, node Node, keys Keys) (*Purger, error) {
 	o.Log = o.Log.With("component", "retention")
 	p := &Purger{o: o, log: log, node: node, keys: keys}
-	log.KeepSpare()
+	log.KeepReserves()
 	data, _, err := durable.ReadChecked(o.FS, p.path())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -132,7 +132,7 @@ func (p *Purger) Run(ctx context.Context) error {
 func (p *Purger) look(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.log.KeepSpare()
+	p.log.KeepReserves()
 	allowed := p.node.Purgeable()
 	if p.o.MaxAge > 0 && p.times.note(time.Now(), p.o.MaxAge, p.log.First(), allowed.Limit) {
 		if err := p.saveTimes(); err != nil {

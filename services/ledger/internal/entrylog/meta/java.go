@@ -116,7 +116,7 @@ func writeProperties(fsys vfs.FS, root, name string, data []byte) error {
 	if err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	if err := durable.WriteFile(fsys, path, data); err != nil {
+	if err := reserveOf(fsys, root, name).WriteFile(path, data); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil

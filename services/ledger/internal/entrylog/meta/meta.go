@@ -230,7 +230,7 @@ func write(fsys vfs.FS, root, name string, v any) error {
 		return fmt.Errorf("encode %s: %w", name, err)
 	}
 	path := filepath.Join(root, filepath.FromSlash(name))
-	if err := durable.WriteChecked(fsys, path, data); err != nil {
+	if err := reserveOf(fsys, root, name).WriteChecked(path, data); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
