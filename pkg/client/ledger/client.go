@@ -162,6 +162,11 @@ func (c *Client) Close() error { return c.nodes.Close() }
 // Addresses returns the addresses that the client was made with.
 func (c *Client) Addresses() []string { return slices.Clone(c.nodes.Addresses()) }
 
+// Providers returns where the client's spans and metrics go. The MeterProvider may be nil.
+func (c *Client) Providers() grpcx.Providers {
+	return grpcx.Providers{TracerProvider: c.o.TracerProvider, MeterProvider: c.o.MeterProvider}
+}
+
 // FindLeader returns the address of the leader.
 func (c *Client) FindLeader(ctx context.Context) (string, error) {
 	ctx, cancel := c.bounded(ctx)

@@ -26,6 +26,8 @@ type TailOptions struct {
 	Position *Position
 	// Consistency of what it begins with.
 	Consistency Consistency
+	// OmittedChannels are channels whose entries may come without their bodies, to spare the link.
+	OmittedChannels []int32
 	// OnRetry is called with the reason why the stream broke and how long Tail pauses before the next; may be nil.
 	OnRetry func(err error, pause time.Duration)
 }
@@ -152,7 +154,9 @@ func (t *tail) follow(ctx context.Context, n *group.Node) (progress bool, err er
 	if err := t.greet(ctx, n); err != nil {
 		return false, err
 	}
-	stream, err := n.Ledger.Tail(ctx, &ledgerv1.TailRequest{Index: t.next, Consistency: t.o.Consistency})
+	stream, err := n.Ledger.Tail(ctx, &ledgerv1.TailRequest{
+		Index: t.next, Consistency: t.o.Consistency, OmittedChannels: t.o.OmittedChannels,
+	})
 	if err != nil {
 		return false, nodes.Explain(err, n.Addr)
 	}

@@ -134,7 +134,8 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 	case s.Contradicts != "":
 		return a.contradiction(s.Contradicts), ownRemedy
 	case s.DiskFull != nil, s.NoSpace != nil:
-		return "the disk is full", "free disk space, or purge old entries: the node continues by itself"
+		return "the disk is full", "free disk space, or purge old entries unless a state machine needs them: " +
+			"the node continues by itself"
 	case s.Removed:
 		return "the node was removed from its group", "stop it; to add it again, start it with an empty folder"
 	case s.Key != 0 && s.Term == 0:

@@ -14,6 +14,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
@@ -217,6 +219,26 @@ func TestPurgeOnFullDisks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAPurgeNamesAMemberThatCannotPurge(t *testing.T) {
+	t.Parallel()
+	g, admin := withSteadySpares(t, 0)
+	last, stuck := newClient(t).put(g, "x").GetIndex(), others(g, leader(t, g))[0]
+	stuck.awaitCommit(last)
+	stuck.mem.SetHook(func(op memfs.Op) memfs.Action {
+		if op.Kind == memfs.KindWrite && strings.Contains(op.Name, "tandem/log") {
+			return memfs.FailBefore(vfs.ErrNoSpace)
+		}
+		return memfs.Proceed
+	})
+	_, err := admin.Purge(t.Context(), last)
+	stuck.mem.SetHook(nil)
+	if !errors.Is(err, ledger.ErrPurgeIncomplete) || !errors.Is(err, vfs.ErrNoSpace) ||
+		!strings.Contains(err.Error(), stuck.cfg.Listen) {
+		t.Error(err)
+	}
+	stuck.awaitFirst(last)
 }
 
 // purgeAlone purges at the one member that runs, and then starts the others.

@@ -939,10 +939,12 @@ type GetRangeRequest struct {
 	// Entries at most; 0: 1,024.
 	MaxEntries int32 `protobuf:"varint,2,opt,name=max_entries,json=maxEntries,proto3" json:"max_entries,omitempty"`
 	// Bytes of bodies at most; 0: 1 MiB. The first entry is returned even when it is larger.
-	MaxBytes      int64       `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	Consistency   Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=tandem.ledger.v1.Consistency" json:"consistency,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaxBytes    int64       `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	Consistency Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=tandem.ledger.v1.Consistency" json:"consistency,omitempty"`
+	// The entries of these channels come without their bodies and keys, and do not count towards max_bytes. At most 16.
+	OmittedChannels []int32 `protobuf:"varint,5,rep,packed,name=omitted_channels,json=omittedChannels,proto3" json:"omitted_channels,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetRangeRequest) Reset() {
@@ -1001,6 +1003,13 @@ func (x *GetRangeRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *GetRangeRequest) GetOmittedChannels() []int32 {
+	if x != nil {
+		return x.OmittedChannels
+	}
+	return nil
 }
 
 type GetRangeResponse struct {
@@ -1104,9 +1113,11 @@ type TailRequest struct {
 	MaxEntries int32 `protobuf:"varint,2,opt,name=max_entries,json=maxEntries,proto3" json:"max_entries,omitempty"`
 	MaxBytes   int64 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Of what the call begins with. What follows comes as this node learns that it is committed.
-	Consistency   Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=tandem.ledger.v1.Consistency" json:"consistency,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Consistency Consistency `protobuf:"varint,4,opt,name=consistency,proto3,enum=tandem.ledger.v1.Consistency" json:"consistency,omitempty"`
+	// As in GetRangeRequest.
+	OmittedChannels []int32 `protobuf:"varint,5,rep,packed,name=omitted_channels,json=omittedChannels,proto3" json:"omitted_channels,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TailRequest) Reset() {
@@ -1165,6 +1176,13 @@ func (x *TailRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *TailRequest) GetOmittedChannels() []int32 {
+	if x != nil {
+		return x.OmittedChannels
+	}
+	return nil
 }
 
 type TailResponse struct {
@@ -1507,13 +1525,14 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"generation\x18\x03 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
 	"\rmembers_index\x18\x04 \x01(\x03R\fmembersIndex\x12\x19\n" +
-	"\bgroup_id\x18\x05 \x01(\x06R\agroupId\"\xa6\x01\n" +
+	"\bgroup_id\x18\x05 \x01(\x06R\agroupId\"\xd1\x01\n" +
 	"\x0fGetRangeRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xb2\x02\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\x12)\n" +
+	"\x10omitted_channels\x18\x05 \x03(\x05R\x0fomittedChannels\"\xb2\x02\n" +
 	"\x10GetRangeResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +
@@ -1525,13 +1544,14 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
 	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\x12\x19\n" +
-	"\bgroup_id\x18\a \x01(\x06R\agroupId\"\xa2\x01\n" +
+	"\bgroup_id\x18\a \x01(\x06R\agroupId\"\xcd\x01\n" +
 	"\vTailRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\x8d\x02\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\x12)\n" +
+	"\x10omitted_channels\x18\x05 \x03(\x05R\x0fomittedChannels\"\x8d\x02\n" +
 	"\fTailResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -26,6 +27,9 @@ const (
 	// entryRoom is what an entry takes in a reply besides its body, bytes; replyRoom what the reply takes besides its entries.
 	entryRoom = 64
 	replyRoom = 4 << 10
+	// mostOmittedChannels bounds a request's list, and mostOmittedBytes what one answer reads of the log for nothing.
+	mostOmittedChannels = 16
+	mostOmittedBytes    = 32 << 20
 )
 
 // Errors of reads.
@@ -60,7 +64,7 @@ func (s *Ledger) Get(ctx context.Context, req *ledgerv1.GetRequest) (*ledgerv1.G
 
 // GetRange implements LedgerService.
 func (s *Ledger) GetRange(ctx context.Context, req *ledgerv1.GetRangeRequest) (*ledgerv1.GetRangeResponse, error) {
-	r, err := s.reading(req.GetIndex(), 0, req.GetMaxEntries(), req.GetMaxBytes())
+	r, err := s.reading(req, 0)
 	if err != nil {
 		return nil, s.fail(err)
 	}
@@ -79,7 +83,7 @@ func (s *Ledger) GetRange(ctx context.Context, req *ledgerv1.GetRangeRequest) (*
 // Tail implements LedgerService.
 func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServer[ledgerv1.TailResponse]) error {
 	ctx := stream.Context()
-	r, err := s.reading(req.GetIndex(), int64(raft.NoIndex), req.GetMaxEntries(), req.GetMaxBytes())
+	r, err := s.reading(req, int64(raft.NoIndex))
 	if err != nil {
 		return s.fail(err)
 	}
@@ -157,14 +161,24 @@ func (s *Ledger) await(ctx context.Context, index raft.Index, began time.Time) e
 // reading is a read under way.
 type reading struct {
 	next, to raft.Index
-	entries  int   // at most, of one answer
-	bytes    int64 // at most, of one answer, but for its first entry
+	entries  int     // at most, of one answer
+	bytes    int64   // at most, of one answer, but for its first entry
+	omitted  []int32 // channels whose bodies are left out
 	out      []*ledgerv1.LedgerEntry
 }
 
+// readRequest is what the requests of GetRange and Tail have in common.
+type readRequest interface {
+	GetIndex() int64
+	GetMaxEntries() int32
+	GetMaxBytes() int64
+	GetOmittedChannels() []int32
+}
+
 // reading checks the request of a read; least is the smallest index.
-func (s *Ledger) reading(index, least int64, entries int32, bytes int64) (reading, error) {
-	r := reading{next: raft.Index(index), entries: int(entries), bytes: bytes}
+func (s *Ledger) reading(req readRequest, least int64) (reading, error) {
+	index, entries, bytes := req.GetIndex(), req.GetMaxEntries(), req.GetMaxBytes()
+	r := reading{next: raft.Index(index), entries: int(entries), bytes: bytes, omitted: req.GetOmittedChannels()}
 	switch {
 	case index < least:
 		return r, errdefs.Invalid("index", "%d is below %d", index, least)
@@ -172,6 +186,9 @@ func (s *Ledger) reading(index, least int64, entries int32, bytes int64) (readin
 		return r, errdefs.Invalid("max_entries", "%d is negative", entries)
 	case bytes < 0:
 		return r, errdefs.Invalid("max_bytes", "%d is negative", bytes)
+	case len(r.omitted) > mostOmittedChannels:
+		return r, errdefs.Invalid("omitted_channels", "has %d channels, and at most %d are allowed",
+			len(r.omitted), mostOmittedChannels)
 	}
 	r.entries = cmp.Or(r.entries, defaultEntries)
 	r.bytes = cmp.Or(r.bytes, defaultBytes)
@@ -182,8 +199,8 @@ func (s *Ledger) reading(index, least int64, entries int32, bytes int64) (readin
 
 // read takes entries out of the log until an answer is full or there are no more.
 func (s *Ledger) read(r *reading) error {
-	room := r.bytes
-	for r.next <= r.to && len(r.out) < r.entries && (room > 0 || len(r.out) == 0) {
+	room, omitted := r.bytes, int64(0)
+	for r.next <= r.to && len(r.out) < r.entries && (room > 0 || len(r.out) == 0) && omitted < mostOmittedBytes {
 		if first := s.log.First(); r.next < first {
 			return errPurged.WithField("index").With("index", r.next).With("first", first)
 		}
@@ -192,8 +209,8 @@ func (s *Ledger) read(r *reading) error {
 			return err
 		}
 		before := len(r.out)
-		r.out, err = appendEntries(r.out, b)
-		size := int64(len(b))
+		size, err := r.add(b)
+		omitted += int64(len(b)) - size
 		release()
 		if err != nil {
 			return err
@@ -208,29 +225,35 @@ func (s *Ledger) read(r *reading) error {
 	return nil
 }
 
-// appendEntries copies the entries that lie side by side in b.
-func appendEntries(dst []*ledgerv1.LedgerEntry, b []byte) ([]*ledgerv1.LedgerEntry, error) {
+// add copies the entries that lie side by side in b. It returns the size of those that are not omitted.
+func (r *reading) add(b []byte) (size int64, _ error) {
 	for len(b) > 0 {
 		h, err := entry.ReadHeader(b) // the log has checked the rest
 		if err != nil {
-			return dst, err
+			return size, err
 		}
-		dst = append(dst, entryOf(&h, b))
-		b = b[h.Size:]
+		e, whole := r.entryOf(&h, b)
+		if whole {
+			size += int64(h.Size)
+		}
+		r.out, b = append(r.out, e), b[h.Size:]
 	}
-	return dst, nil
+	return size, nil
 }
 
-func entryOf(h *entry.Header, b []byte) *ledgerv1.LedgerEntry {
+func (r *reading) entryOf(h *entry.Header, b []byte) (_ *ledgerv1.LedgerEntry, whole bool) {
 	e := &ledgerv1.LedgerEntry{Index: int64(h.Index), Term: int64(h.Term)}
 	if h.Kind() != raft.Normal {
 		e.NoOp = true
-		return e
+		return e, true
 	}
 	c := idempotency.Read(h, b)
-	e.Body, e.Channel = bytes.Clone(c.Body), c.Channel
+	if e.Channel = c.Channel; slices.Contains(r.omitted, c.Channel) {
+		return e, false
+	}
+	e.Body = bytes.Clone(c.Body)
 	if c.Keyed {
 		e.ClientId, e.Sequence = c.Key.Client[:], c.Key.Sequence
 	}
-	return e
+	return e, true
 }

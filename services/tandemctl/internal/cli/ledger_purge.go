@@ -18,7 +18,8 @@ func (a *app) ledgerPurgeCommand() *cobra.Command {
 			"below the index gets an error. Only committed entries can be removed. Disk space is freed in\n" +
 			"whole files.\n\n" +
 			"It works with full disks and without a leader; name all nodes with --addr then. A member that is down purges\n" +
-			"when it is back. To purge by age or size, set fileReservedTime or maxLogSize in the nodes' configuration.",
+			"when it is back. The command fails with PURGE_INCOMPLETE if a member answers that it cannot purge.\n" +
+			"To purge by age or size, set fileReservedTime or maxLogSize in the nodes' configuration.",
 		Example: "  tandemctl ledger purge --before 100000",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
