@@ -61,7 +61,7 @@ func TestTheManualListsEachMetric(t *testing.T) {
 
 var (
 	measures       = regexp.MustCompile(`"(go.opentelemetry.io/otel/metric|github.com/tandemlog/tandem/pkg/instrument)"`)
-	instrumentName = regexp.MustCompile(`^(storage|configsync|proxy|ledger|tandem|telemetry|grpcx)(\.[a-z_]+)+$`)
+	instrumentName = regexp.MustCompile(`^(storage|configsync|proxy|ledger|replica|tandem|telemetry|grpcx)(\.[a-z_]+)+$`)
 	maker          = regexp.MustCompile(`(?i)(gauges?|count|counter|totals?|observe|seconds|histogram)$`)
 	counter        = regexp.MustCompile(`(?i)(count|counter|totals?|observe)$`)
 )

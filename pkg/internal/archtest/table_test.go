@@ -75,7 +75,7 @@ func table() map[string]string {
 		"pkg/client/config":                     "network rocketmq client/roster client/internal/nodes client/internal/attempt client/internal/watchdog grpcx gen backoff",
 		"pkg/client/consumer":                   "client client/config client/coordinator client/internal/nodes backoff",
 		"pkg/client/ledger":                     "statusdelta client/internal/nodes client/internal/attempt client/internal/group client/internal/share client/internal/stream client/internal/watchdog grpcx gen backoff",
-		"pkg/client/ledger/replica":             "client/ledger client/internal/attempt backoff durable ieeecrc vfs watermark gen",
+		"pkg/client/ledger/replica":             "client/ledger client/internal/attempt backoff durable ieeecrc instrument tracing vfs watermark gen",
 		"pkg/client/internal/group":             "client/internal/nodes client/internal/share grpcx gen",
 		"pkg/client/internal/nodes":             "network client/roster client/internal/share grpcx gen backoff statusdelta",
 		"pkg/client/roster":                     "",

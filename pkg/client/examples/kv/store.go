@@ -3,7 +3,7 @@ package kv
 import (
 	"context"
 	"encoding/gob"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"maps"
@@ -15,18 +15,18 @@ import (
 // command is what the log holds. Its texts are bytes, because JSON would change a string that is not UTF-8.
 type command struct {
 	Key, Value []byte
-	Swap       bool   `json:",omitempty"` // The value is only set if the key has the value Old.
-	Old        []byte `json:",omitempty"`
+	Swap       bool   `json:",omitzero"` // The value is only set if the key has the value Old.
+	Old        []byte `json:",omitzero"`
 }
 
-// machine is the replicated state. It implements replica.Machine.
+// machine is the replicated state. It implements replica.FreezingMachine.
 type machine struct{ values map[string]string }
 
 // Apply returns the key's previous value.
 func (m *machine) Apply(body []byte) []byte {
 	var c command
-	if json.Unmarshal(body, &c) != nil {
-		return nil // Every replica skips this command in the same way.
+	if json.Unmarshal(body, &c, json.RejectUnknownMembers(true)) != nil {
+		return replica.TooOld() // Only a later release can have written this command.
 	}
 	previous := m.values[string(c.Key)]
 	if !c.Swap || previous == string(c.Old) {
@@ -37,7 +37,12 @@ func (m *machine) Apply(body []byte) []byte {
 
 type pair struct{ Key, Value string }
 
-// Snapshot writes one pair at a time, so that it needs no second copy of the state in memory.
+// Freeze copies only the map, because its strings never change.
+func (m *machine) Freeze() func(io.Writer) error {
+	return (&machine{maps.Clone(m.values)}).Snapshot
+}
+
+// Snapshot writes one pair at a time, so that it needs no second copy of the values in memory.
 func (m *machine) Snapshot(w io.Writer) error {
 	encoder := gob.NewEncoder(w)
 	for key, value := range m.values {

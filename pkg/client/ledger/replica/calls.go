@@ -1,17 +1,16 @@
 package replica
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
-	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // NewID returns an id for one command. It is a text of 48 hex digits, which the application may save or hand to its own
-// clients. Make it shortly before the first Submit, because it expires after 262,144 commands of all replicas.
+// clients. Make it shortly before the first Submit, because it expires after 262,144 other commands with ids.
 func (r *Replica) NewID(ctx context.Context) (string, error) {
 	id, err := r.newID(ctx)
 	if err != nil {
@@ -24,8 +23,8 @@ func (r *Replica) newID(ctx context.Context) (commandID, error) {
 	if err := r.stopped(); err != nil {
 		return commandID{}, err
 	}
-	committed, known := r.recent.load()
-	if !known {
+	committed, recent := r.questions.lastCommitted()
+	if !recent {
 		bounds, err := r.bounds(ctx)
 		if err != nil {
 			return commandID{}, err
@@ -33,15 +32,6 @@ func (r *Replica) newID(ctx context.Context) (commandID, error) {
 		committed = bounds.GetCommittedIndex()
 	}
 	return newCommandID(committed + 1), nil
-}
-
-// bounds asks for the commit index, as of a moment within the call.
-func (r *Replica) bounds(ctx context.Context) (*ledger.Bounds, error) {
-	bounds, err := persist(ctx, r, func() (*ledger.Bounds, error) { return r.client.Bounds(ctx, ledger.Linearizable) })
-	if err == nil {
-		r.recent.store(bounds.GetCommittedIndex())
-	}
-	return bounds, err
 }
 
 // Submit appends a command, and returns its result once this replica has applied it. It tries again through outages
@@ -52,51 +42,37 @@ func (r *Replica) bounds(ctx context.Context) (*ledger.Bounds, error) {
 //
 // With ledger.ErrAppendUnknown, the command may be applied now or later. Submit it again with the same id, and never
 // with an empty one; the error's metadata has that id as "id". With ErrForgotten, the command may have been applied
-// earlier. With any other error, this call has not applied it.
-func (r *Replica) Submit(ctx context.Context, id string, command []byte) ([]byte, error) {
-	if err := r.stopped(); err != nil {
+// earlier. With any other error, such as ErrBusy, this call has not applied it.
+func (r *Replica) Submit(ctx context.Context, id string, command []byte) (result []byte, err error) {
+	ctx, span := r.tracer.Start(ctx, "submit")
+	defer func() { tracing.End(span, err) }()
+	if err := cmp.Or(r.stopped(), ctx.Err()); err != nil {
 		return nil, err
 	}
-	key, err := r.idFor(ctx, id)
+	s := &submission{anonymous: id == "", span: span, done: make(chan struct{})}
+	if s.anonymous {
+		s.id, err = r.newID(ctx)
+	} else {
+		s.id, err = parseCommandID(id)
+	}
 	if err != nil {
 		return nil, err
 	}
-	waiting := r.submissions.join(key)
-	defer r.submissions.leave(key, waiting)
-	body, maybeStored := encodeCommand(key, command), false
-	stored, err := persist(ctx, r, func() (*ledger.Result, error) {
-		stored, err := r.commands.Append(ctx, body)
-		maybeStored = maybeStored || err == nil || errors.Is(err, ledger.ErrAppendUnknown)
-		return stored, err
-	})
-	if err == nil {
-		r.recent.store(stored.GetCommittedIndex())
-		err = r.await(ctx, waiting)
+	s.body, s.came = command, time.Now()
+	s.deadline, _ = ctx.Deadline()
+	if err := r.queue.add(s); err != nil {
+		return nil, err
 	}
-	switch {
-	case waiting.isSettled():
-		return waiting.outcome.forCaller()
-	case maybeStored:
-		return nil, ledger.ErrAppendUnknown.WithMsg("it is not known whether the command is applied").
-			WithRemedy("submit it again with the id %s; with an empty or new id it may be applied twice", key).
-			With("id", key).Wrap(err)
-	case errdefs.ClassOf(err) == errdefs.InvalidArgument:
-		return nil, errdefs.Invalid("command", "does not fit into an entry with its id of %d bytes", idSize).Wrap(err)
+	if err := r.await(ctx, s.done); err != nil {
+		r.queue.giveUp(s, r.questions.explain(err))
 	}
-	return nil, err
+	return s.outcome.forCaller()
 }
 
-func (r *Replica) idFor(ctx context.Context, text string) (commandID, error) {
-	if text == "" {
-		return r.newID(ctx)
-	}
-	return parseCommandID(text)
-}
-
-// await returns nil when Run has settled what the caller waits for.
-func (r *Replica) await(ctx context.Context, w *waiter) error {
+// await returns nil when a goroutine of Run has closed done.
+func (r *Replica) await(ctx context.Context, done <-chan struct{}) error {
 	select {
-	case <-w.settled:
+	case <-done:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -142,8 +118,10 @@ func (r *Replica) tryRead(ctx context.Context, how ledger.Consistency, f func())
 			return false, err
 		}
 	}
-	r.mu.RLock()
-	defer r.mu.RUnlock()
+	if err := r.access.Acquire(ctx, 1); err != nil {
+		return false, err
+	}
+	defer r.access.Release(1)
 	if err := r.stopped(); err != nil {
 		return false, err
 	}
@@ -160,24 +138,4 @@ const noGroupID = 1
 func sameHistory(p ledger.Position, b *ledger.Bounds) bool {
 	sameGroup := p.GroupID <= noGroupID || p.GroupID == b.GetGroupId()
 	return sameGroup && p.Generation == b.GetGeneration().GetId()
-}
-
-// recentIndex is a commit index that the ledger has reported within the last second. An id with an older one could
-// expire before its first use.
-type recentIndex struct {
-	mu    sync.Mutex
-	index int64
-	at    time.Time
-}
-
-func (r *recentIndex) store(index int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.index, r.at = index, time.Now()
-}
-
-func (r *recentIndex) load() (index int64, known bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.index, time.Since(r.at) < time.Second
 }

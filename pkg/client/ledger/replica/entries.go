@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -15,7 +17,20 @@ const (
 	markChannel    = firstChannel + 2
 	partChannel    = firstChannel + 3
 	endChannel     = firstChannel + 4
-	lastChannel    = firstChannel + 0xFF
+	// The remaining kinds belong to format 2.
+	upgradeChannel  = firstChannel + 5
+	batchChannel    = firstChannel + 6
+	checksumChannel = firstChannel + 7
+	lastChannel     = firstChannel + 0xFF
+)
+
+// logFormat says which kinds of entries a replica may append.
+type logFormat = int32
+
+const (
+	undecidedFormat logFormat = iota // No command is known, and the first one gets format 2.
+	firstFormat                      // Replicas that know no other format may still run.
+	secondFormat
 )
 
 // idSize is the size of an id, in bytes.
@@ -44,15 +59,88 @@ func (id commandID) earliest() int64 { return int64(binary.BigEndian.Uint64(id[:
 
 func (id commandID) String() string { return hex.EncodeToString(id[:]) }
 
-func encodeCommand(id commandID, command []byte) []byte {
-	return append(append(make([]byte, 0, idSize+len(command)), id[:]...), command...)
+// command is a command with its id.
+type command struct {
+	id   commandID
+	body []byte
 }
 
-func decodeCommand(body []byte) (id commandID, command []byte, ok bool) {
+func (c command) encode() []byte { return slices.Concat(c.id[:], c.body) }
+
+func decodeCommand(body []byte) (command, bool) {
 	if len(body) < idSize {
-		return id, nil, false
+		return command{}, false
 	}
-	return commandID(body), body[idSize:], true
+	return command{commandID(body), body[idSize:]}, true
+}
+
+const (
+	// mostCommands bounds a batch, so that a command's offset has 16 bits.
+	mostCommands = 1 << 16
+	// batchHeaderSize is the most that a batch takes besides its lists, and commandOverhead what a command takes in it
+	// besides its body. Both are in bytes.
+	batchHeaderSize = 1 + 55 + 4
+	commandOverhead = idSize + 4
+)
+
+// batch is an entry with several commands.
+type batch struct {
+	traceParent string // It is empty unless a command's trace is recorded.
+	// released are the ids of earlier commands that nobody can submit again, so that the record needs them no longer.
+	released []commandID
+	commands []command
+}
+
+func (b batch) encode(size int) []byte {
+	body := append(append(make([]byte, 0, size), byte(len(b.traceParent))), b.traceParent...)
+	body = binary.BigEndian.AppendUint32(body, uint32(len(b.released)))
+	for _, id := range b.released {
+		body = append(body, id[:]...)
+	}
+	for _, c := range b.commands {
+		body = append(binary.BigEndian.AppendUint32(append(body, c.id[:]...), uint32(len(c.body))), c.body...)
+	}
+	return body
+}
+
+func decodeBatch(body []byte) (b batch, ok bool) {
+	if len(body) == 0 || len(body) < 1+int(body[0])+4 {
+		return batch{}, false
+	}
+	b.traceParent, body = string(body[1:1+int(body[0])]), body[1+int(body[0]):]
+	released, body := int64(binary.BigEndian.Uint32(body)), body[4:]
+	if released*idSize > int64(len(body)) {
+		return batch{}, false
+	}
+	for b.released = make([]commandID, 0, released); released > 0; released-- {
+		b.released, body = append(b.released, commandID(body)), body[idSize:]
+	}
+	for len(body) >= commandOverhead && len(b.commands) < mostCommands {
+		end := commandOverhead + int64(binary.BigEndian.Uint32(body[idSize:]))
+		if end > int64(len(body)) {
+			return batch{}, false
+		}
+		// A Machine may keep a command, which must then not keep the whole batch in memory.
+		b.commands, body = append(b.commands, command{commandID(body), bytes.Clone(body[commandOverhead:end])}), body[end:]
+	}
+	return b, len(body) == 0
+}
+
+// checksum is what one replica's record has as its sum at a mark.
+type checksum struct {
+	mark int64
+	sum  uint32
+}
+
+func (c checksum) encode() []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, uint64(c.mark)), c.sum)
+}
+
+func decodeChecksum(body []byte) (checksum, bool) {
+	if len(body) != 12 {
+		return checksum{}, false
+	}
+	return checksum{mark: int64(binary.BigEndian.Uint64(body)), sum: binary.BigEndian.Uint32(body[8:])}, true
 }
 
 // token ties the entries of one snapshot together. An index would not do, because a recovery can replace an entry.

@@ -105,11 +105,12 @@ func (d folder) marks() ([]int64, error) {
 	return marks, err
 }
 
-// write makes a file of what fill writes. The file is durable only after keep.
+// write makes a file of what fill writes, which it always calls once. The file is durable only after keep.
 func (d folder) write(position ledger.Position, fill func(*bufio.Writer) error) (size int64, _ error) {
 	path := d.path(position.Next - 1)
 	file, err := d.fs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, vfs.PrivateFileMode)
 	if err != nil {
+		_ = fill(bufio.NewWriter(&summing{limit: -1})) // This writer refuses everything.
 		return 0, err
 	}
 	content := &summing{to: io.NewOffsetWriter(file, 0), limit: d.limit}
@@ -141,13 +142,18 @@ func (d folder) keep(mark int64) error {
 	if err := errors.Join(file.Sync(), file.Close(), d.fs.SyncDir(d.dir)); err != nil {
 		return err
 	}
-	marks, err := d.marks()
+	d.removeBefore(mark)
+	return nil
+}
+
+// removeBefore ignores errors. Windows refuses while a file is read, so the next snapshot tries again.
+func (d folder) removeBefore(mark int64) {
+	marks, _ := d.marks()
 	for _, older := range marks {
 		if older < mark {
-			_ = d.fs.Remove(d.path(older)) // Windows refuses while the file is read, so the next snapshot tries again.
+			_ = d.fs.Remove(d.path(older))
 		}
 	}
-	return err
 }
 
 // open reads a file's trailer. It does not check the content.

@@ -18,7 +18,7 @@ import (
 func encodeRecord(r *record) []byte {
 	var raw bytes.Buffer
 	w := bufio.NewWriter(&raw)
-	r.writeTo(w)
+	r.freeze()(w)
 	w.Flush()
 	return raw.Bytes()
 }
@@ -30,7 +30,7 @@ func exampleFile(t testing.TB) (folder, commandID) {
 	applied.add(appliedCommand{id: id, index: 6, result: []byte("r")})
 	d := folder{fs: memfs.New(), dir: "/", limit: 1 << 20}
 	_, err := d.write(ledger.Position{Next: 8, GroupID: 9}, func(w *bufio.Writer) error {
-		applied.writeTo(w)
+		applied.freeze()(w)
 		return w.WriteByte('s')
 	})
 	testkit.Must(t, err)
@@ -43,10 +43,15 @@ func TestFormatPage(t *testing.T) {
 	testkit.Must(t, err)
 	defer file.Close()
 	tie := token(bytes.Repeat([]byte{0xBB}, 16))
+	upgraded := newRecord(formatLimits)
+	upgraded.upgrade()
+	upgraded.add(appliedCommand{id: id, index: 6, result: []byte("r")})
 	var want []string
 	for _, raw := range [][]byte{
-		encodeCommand(id, []byte("c")), mark{token: tie, previous: unconditional}.encode(), part{token: tie}.encode(),
+		command{id, []byte("c")}.encode(), mark{token: tie, previous: unconditional}.encode(), part{token: tie}.encode(),
 		end{token: tie, mark: 7, size: file.size, sum: file.sum}.encode(), testkit.ReadFile(t, d.fs, d.path(7)),
+		batch{released: []commandID{id}, commands: []command{{id, []byte("d")}}}.encode(0),
+		encodeRecord(upgraded), checksum{7, upgraded.sum}.encode(),
 	} {
 		want = append(want, hex.EncodeToString(raw))
 	}
@@ -95,15 +100,25 @@ func TestTheRecordAppliesEachIDOnceAndStaysBounded(t *testing.T) {
 				t.Fatalf("seed %d, index %d: %v, but %v after a restore", seed, index, got, other)
 			case applied && !settled, settled && got.err == nil && (!applied || !bytes.Equal(first, got.result)):
 				t.Fatalf("seed %d, index %d: %v for a command with the result %v", seed, index, got, first)
-			case settled && !applied && index-id.earliest() < int64(limits.commands):
+			case settled && !applied && index-id.earliest() < int64(limits.commands)-1:
 				t.Fatalf("seed %d, index %d: a recent id is refused", seed, index)
 			case !settled:
 				results[id] = bytes.Repeat([]byte{byte(index)}, random.IntN(1+random.IntN(50)))
-				steady.add(appliedCommand{id, index, results[id]})
-				restored.add(appliedCommand{id, index, results[id]})
+				for _, r := range []*record{steady, restored} {
+					r.add(appliedCommand{id: id, index: index, result: results[id]})
+				}
 			}
-			if len(steady.numbers) > limits.commands || steady.resultBytes > limits.resultBytes {
-				t.Fatalf("seed %d: %d commands, %d bytes", seed, len(steady.numbers), steady.resultBytes)
+			if index >= int64(seed)*10 { // Format 2 begins, and commands without ids come and go.
+				passing := newCommandID(index)
+				for _, r := range []*record{steady, restored} {
+					r.upgrade()
+					r.add(appliedCommand{id: passing, index: index})
+					r.release(passing)
+				}
+			}
+			if len(steady.byID) > limits.commands || steady.classes[0].bytes > limits.resultBytes ||
+				max(len(steady.commands), len(steady.classes[0].commands)) > 3*limits.commands || steady.sum != restored.sum {
+				t.Fatalf("seed %d, index %d: %+v", seed, index, steady)
 			}
 			if random.IntN(5) == 0 {
 				var err error
@@ -114,9 +129,30 @@ func TestTheRecordAppliesEachIDOnceAndStaysBounded(t *testing.T) {
 	}
 }
 
+func TestLargeResultsEraseNoSmallerOnes(t *testing.T) {
+	r := newRecord(formatLimits)
+	r.upgrade()
+	add := func(size int) commandID {
+		id := newCommandID(0)
+		r.add(appliedCommand{id: id, result: make([]byte, size)})
+		return id
+	}
+	sizes := map[commandID]int{add(10): 10, add(100 << 10): 100 << 10, add(1 << 20): 1 << 20}
+	first, second := add(17<<20), add(17<<20)
+	sizes[first], sizes[second] = 0, 17<<20
+	restored, err := readRecord(bytes.NewReader(encodeRecord(r)), formatLimits)
+	testkit.Must(t, err)
+	for id, size := range sizes {
+		if got, _ := restored.lookUp(id); len(got.result) != size || (size == 0) != errors.Is(got.err, ErrForgotten) {
+			t.Errorf("a result has %d bytes and the error %v, want %d bytes", len(got.result), got.err, size)
+		}
+	}
+}
+
 // FuzzDecode checks that whatever is decoded is encoded to the same bytes.
 func FuzzDecode(f *testing.F) {
-	d, _ := exampleFile(f)
+	d, id := exampleFile(f)
+	f.Add(batch{traceParent: "parent", released: []commandID{id}, commands: []command{{id, []byte("c")}}}.encode(0))
 	file := testkit.ReadFile(f, d.fs, d.path(7))
 	for size := range file {
 		f.Add(file[:size])
@@ -127,8 +163,14 @@ func FuzzDecode(f *testing.F) {
 				t.Errorf("%x became %x", body, again)
 			}
 		}
-		if id, command, ok := decodeCommand(body); ok {
-			check(encodeCommand(id, command))
+		if c, ok := decodeCommand(body); ok {
+			check(c.encode())
+		}
+		if b, ok := decodeBatch(body); ok {
+			check(b.encode(0))
+		}
+		if c, ok := decodeChecksum(body); ok {
+			check(c.encode())
 		}
 		if m, ok := decodeMark(body); ok {
 			check(m.encode())

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 	"github.com/tandemlog/tandem/services/ledger/ledgertest"
@@ -51,4 +53,41 @@ func openReleased(t *testing.T, from release.Release, folder string, wantCopy bo
 	r.add(1)
 	testkit.Must(t, r.Snapshot(t.Context()))
 	start(t, client, Options{}).state(14)
+}
+
+// startInOldFormat appends a command as version 0.9.0 does.
+func startInOldFormat(t *testing.T, client *ledger.Client) {
+	t.Helper()
+	appendRaw(t, client, commandChannel, command{id: newCommandID(0)}.encode())
+}
+
+func TestALogKeepsItsOldFormatUntilItIsUpgraded(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	startInOldFormat(t, client)
+	r := start(t, client, Options{})
+	id := r.newID()
+	_, err := r.Submit(t.Context(), id, nil)
+	testkit.Must(t, err)
+	r.burst(200, time.Minute)
+	testkit.Must(t, r.Snapshot(t.Context()))
+	counts := channels(t, client)
+	if counts[commandChannel] != 202 || counts[batchChannel]+counts[checksumChannel] > 0 || !r.Status().OldFormat {
+		t.Errorf("the log has the channels %x", counts)
+	}
+	if start(t, client, Options{}).state(202); r.Status().Saved.Bytes < 202*commandHeaderSize {
+		t.Error("the snapshot lacks ids that version 0.9.0 would have")
+	}
+
+	appendRaw(t, client, 1381190917, []byte("upgrade")) // UPGRADE.md has this number.
+	r.state(202)
+	r.add(1)
+	testkit.Must(t, r.Snapshot(t.Context()))
+	if counts = channels(t, client); counts[batchChannel] != 1 || counts[checksumChannel] != 1 || r.Status().OldFormat {
+		t.Errorf("the log has the channels %x", counts)
+	}
+	later := start(t, client, Options{})
+	if result, err := later.Submit(t.Context(), id, nil); string(result) != "2" || err != nil || later.Status().OldFormat {
+		t.Errorf("a retry after the upgrade has the result %q, %v", result, err)
+	}
 }

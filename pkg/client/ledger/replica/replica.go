@@ -5,31 +5,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 )
-
-// Machine is the application's state. It must be empty when it is passed to New. The replica calls one method at a
-// time, and never calls Apply or Restore during a Read, so a Machine needs no lock. It must not call the Replica.
-type Machine interface {
-	// Apply changes the state, and returns the command's result. Its effect and its result may depend only on the state
-	// and the command, and not on a clock, on random numbers or on the order of a map. A command that is malformed or
-	// refused gets a result that says so. Apply may keep the command's bytes. A panic would end every replica.
-	Apply(command []byte) (result []byte)
-	// Snapshot writes the whole state, without changing it. The writer is a buffered local file. Commands and
-	// linearizable reads wait until Snapshot returns.
-	Snapshot(w io.Writer) error
-	// Restore replaces the whole state by one that Snapshot has written, here or at another replica. An error ends Run.
-	Restore(r io.Reader) error
-}
 
 // Options are the settings of a replica. Only Dir is required.
 type Options struct {
@@ -53,34 +42,45 @@ const (
 	entryOverhead = 112
 	// warningInterval is the least time between two warnings of an outage.
 	warningInterval = 10 * time.Second
+	// exclusive is all of Replica.access.
+	exclusive = math.MaxInt32
 )
 
 // Replica applies the commands of a ledger to a Machine. All methods may be called concurrently.
 type Replica struct {
-	client                       *ledger.Client
-	commands, marks, parts, ends *ledger.Appender
-	options                      Options
-	folder                       folder
-	started                      atomic.Bool
+	client    *ledger.Client
+	appenders map[int32]*ledger.Appender // There is one for each channel.
+	tracer    trace.Tracer
+	options   Options
+	folder    folder
+	started   atomic.Bool
 
 	// next is position.Next, or -1 until readableFrom is known. Run closes it with ErrStopped.
 	next         *watermark.Mark
 	readableFrom atomic.Int64 // No Local Read is served before next has reached it.
-	recent       recentIndex
-	submissions  waiters[commandID]
-	ownSnapshots waiters[token]
+	format       atomic.Int32 // It is the record's logFormat.
+	restoring    atomic.Bool  // Run holds access, because the machine has no complete state.
 
-	// mu lets Read in while Run does not change the machine or the position.
-	mu       sync.RWMutex
+	queue        *queue
+	questions    questions
+	ownSnapshots markWaiters
+	schedule     schedule
+	agreement    agreement
+	progress     progress
+	full         bell                // It rings when the ledger reports a full disk.
+	saving       *semaphore.Weighted // It is held while a snapshot's file is written and made durable.
+	background   sync.WaitGroup
+
+	// access lets Read in while Run does not change the machine or the position. Unlike a mutex, it obeys a deadline.
+	access   *semaphore.Weighted
 	machine  Machine
 	position ledger.Position
 
 	// The remaining fields belong to the goroutine of Run.
-	record     *record
-	schedule   schedule
-	warned     bool           // A foreign entry was logged.
-	syncing    sync.WaitGroup // The last snapshot's file is being made durable.
-	background sync.WaitGroup // Snapshots are being appended.
+	record  *record
+	empty   *bytes.Buffer // It is a snapshot of the machine before its first Restore, or nil.
+	refusal error         // It is the error of the last Restore.
+	warned  bool          // A foreign entry was logged.
 }
 
 // New returns a replica that follows the client's ledger once Run is called. The caller closes the client after Run.
@@ -98,13 +98,18 @@ func New(c *ledger.Client, m Machine, o Options) (*Replica, error) {
 	o.SnapshotAfter = cmp.Or(o.SnapshotAfter, 32<<20)
 	o.MaxSnapshotSize = cmp.Or(o.MaxSnapshotSize, 1<<30)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
-	appender := func(channel int32) *ledger.Appender { return c.Appender(ledger.AppenderOptions{Channel: channel}) }
+	appenders := map[int32]*ledger.Appender{}
+	for channel := int32(commandChannel); channel <= checksumChannel; channel++ {
+		// The replica repeats its appends by itself, as it must leave out the commands whose callers have given up.
+		appenders[channel] = c.Appender(ledger.AppenderOptions{Channel: channel, RetryFor: -1})
+	}
 	return &Replica{
-		client: c, machine: m, options: o, folder: folder{fs: vfs.OS(), dir: o.Dir, limit: o.MaxSnapshotSize},
-		commands: appender(commandChannel), marks: appender(markChannel),
-		parts: appender(partChannel), ends: appender(endChannel),
-		next: watermark.New(-1), record: newRecord(formatLimits),
-		schedule: schedule{least: o.SnapshotAfter, due: o.SnapshotAfter},
+		client: c, appenders: appenders, tracer: c.Providers().TracerProvider.Tracer(scope), options: o,
+		folder: folder{fs: vfs.OS(), dir: o.Dir, limit: o.MaxSnapshotSize}, next: watermark.New(-1),
+		queue: newQueue(), questions: questions{bell: newBell(), committed: -1},
+		schedule: schedule{least: o.SnapshotAfter, due: o.SnapshotAfter}, agreement: agreement{patience: objectionTime},
+		progress: progress{currentAt: time.Now()}, full: newBell(), saving: semaphore.NewWeighted(1),
+		access: semaphore.NewWeighted(exclusive), machine: m, record: newRecord(formatLimits),
 	}, nil
 }
 
@@ -112,35 +117,44 @@ func New(c *ledger.Client, m Machine, o Options) (*Replica, error) {
 // called once, and always returns an error:
 //   - The error of ctx, when ctx ends.
 //   - ledger.ErrGenerationChanged, if a recovery of the ledger has lost commands that the state contains, or if Dir
-//     is of another ledger. Delete Dir and start a new replica to go on with the state that the ledger has.
-//   - ErrNoSnapshot, an error of Restore or of Dir, or a refusal by the ledger, such as a missing permission.
+//     is of another ledger. Dir may then have the only copy of that state, so keep it.
+//   - ErrTooOld, ErrNoSnapshot, an error of Restore or of Dir, or a refusal by the ledger, such as a missing permission.
 func (r *Replica) Run(ctx context.Context) error {
 	if r.started.Swap(true) {
 		return errdefs.New(errdefs.FailedPrecondition, "ALREADY_RUN", "Run was called before").
 			WithRemedy("make a new replica with an empty Machine")
 	}
+	defer r.endRestoring()
 	defer r.next.Close(ErrStopped) // This matters only if the Machine panics.
 	lock, err := r.folder.lock()
-	if err == nil {
-		defer lock.Close() //nolint:errcheck // Nothing was written that could be lost.
-		err = r.loadLocal()
+	if err != nil {
+		return r.stop(err)
 	}
-	defer r.syncing.Wait()
+	defer lock.Close() //nolint:errcheck // Nothing was written that could be lost.
+	defer r.registerMetrics()()
 	defer r.background.Wait()
 	// A deadline of ctx is hidden from the client, which would otherwise spend all of it on one call.
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
-	if err == nil {
+	for _, work := range []func(context.Context){r.ask, r.send, r.probe, r.makeRoom} {
+		r.background.Go(func() { work(inner) })
+	}
+	if err = r.loadLocal(inner); err == nil {
 		err = r.follow(inner)
-		err = cmp.Or(ctx.Err(), err)
 	}
+	err = cmp.Or(ctx.Err(), err)
 	if e := errdefs.As(err); e != nil && errors.Is(e, ledger.ErrGenerationChanged) {
-		err = e.WithRemedy("to go on with the state that the ledger has now, delete %s and start this replica again",
-			r.folder.dir)
+		err = e.WithRemedy("check the ledger's addresses, and keep %s, which may have the only copy of the state; to go on "+
+			"with the state that the ledger has now, start this replica with an empty directory", r.folder.dir)
 	}
-	r.next.Close(ErrStopped.Wrap(err))
-	return err
+	return r.stop(err)
+}
+
+// stop makes all calls fail, and returns the cause.
+func (r *Replica) stop(cause error) error {
+	r.next.Close(ErrStopped.Wrap(cause))
+	return cause
 }
 
 // stopped returns ErrStopped once the replica no longer follows the log.
@@ -151,6 +165,7 @@ func (r *Replica) follow(ctx context.Context) error {
 	pauses, needsSnapshot := newPauses(), r.position.Next == 0
 	var warnedAt time.Time
 	warn := func(err error, _ time.Duration) {
+		r.questions.noteAnswer(nil, err)
 		if time.Since(warnedAt) > warningInterval {
 			warnedAt = time.Now()
 			r.options.Logger.Warn("the replica cannot follow the ledger, and tries again", slog.Any("error", err))
@@ -164,7 +179,8 @@ func (r *Replica) follow(ctx context.Context) error {
 		}
 		if err == nil {
 			position := r.position
-			err = r.client.Tail(ctx, ledger.TailOptions{Position: &position, OnRetry: warn}, func(e *ledger.Entry) error {
+			options := ledger.TailOptions{Position: &position, OmittedChannels: []int32{partChannel}, OnRetry: warn}
+			err = r.client.Tail(ctx, options, func(e *ledger.Entry) error {
 				pauses.Reset()
 				return r.apply(ctx, e, position)
 			})
@@ -181,57 +197,4 @@ func (r *Replica) follow(ctx context.Context) error {
 		}
 		pauses.Wait(ctx)
 	}
-}
-
-// apply carries out one entry. The position lies behind it.
-func (r *Replica) apply(ctx context.Context, e *ledger.Entry, position ledger.Position) error {
-	channel, body := e.GetChannel(), e.GetBody()
-	if id, command, ok := decodeCommand(body); ok && channel == commandChannel {
-		var done outcome
-		r.moveTo(position, func() { done = r.applyCommand(id, command, e.GetIndex()) })
-		r.submissions.settle(id, done)
-		if r.schedule.add(int64(len(body)) + entryOverhead) {
-			r.askForSnapshot(ctx)
-		}
-		return nil
-	}
-	if channel > endChannel && channel <= lastChannel {
-		return errNewer.With("index", e.GetIndex())
-	}
-	r.moveTo(position, func() {})
-	m, isMark := decodeMark(body)
-	complete, isEnd := decodeEnd(body)
-	switch {
-	case isMark && channel == markChannel:
-		r.applyMark(m)
-	case isEnd && channel == endChannel:
-		r.schedule.published(complete.size)
-	case !e.GetNoOp() && channel != partChannel && !r.warned:
-		r.warned = true
-		r.options.Logger.Warn("the replica skips entries of another program; give the state machine a ledger of its own",
-			slog.Int64("index", e.GetIndex()))
-	}
-	return nil
-}
-
-// moveTo changes the state and its position in one step.
-func (r *Replica) moveTo(position ledger.Position, change func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	change()
-	r.position = position
-	r.next.Advance(position.Next)
-}
-
-func (r *Replica) applyCommand(id commandID, command []byte, index int64) outcome {
-	if earlier, settled := r.record.lookUp(id); settled {
-		return earlier
-	}
-	// The record could forget such an id, and still accept it.
-	if id.earliest() > index {
-		return outcome{err: errForeignID}
-	}
-	result := bytes.Clone(r.machine.Apply(command))
-	r.record.add(appliedCommand{id: id, index: index, result: result})
-	return outcome{result: result}
 }

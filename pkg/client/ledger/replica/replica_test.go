@@ -65,7 +65,10 @@ func TestARetryBeyondTheRecordIsRefused(t *testing.T) {
 		others int
 		want   string
 	}{{0, ""}, {2, "was applied, but"}, {2, "too old"}} {
-		r.add(step.others)
+		for range step.others {
+			_, err := r.Submit(t.Context(), r.newID(), nil)
+			testkit.Must(t, err)
+		}
 		result, err := r.Submit(t.Context(), id, nil)
 		if step.want == "" && string(result) != "1" ||
 			step.want != "" && (!errors.Is(err, ErrForgotten) || !strings.Contains(err.Error(), step.want)) {
@@ -108,8 +111,8 @@ func TestForeignEntriesAreSkippedAndNewerOnesStopTheReplica(t *testing.T) {
 	t.Parallel()
 	client := ledgertest.Start(t)
 	r := start(t, client, Options{})
-	appendRaw(t, client, 0, encodeCommand(newCommandID(0), nil))
-	for channel := int32(commandChannel); channel <= endChannel; channel++ {
+	appendRaw(t, client, 0, command{id: newCommandID(0)}.encode())
+	for channel := int32(commandChannel); channel <= checksumChannel; channel++ {
 		appendRaw(t, client, channel, []byte("rubbish"))
 	}
 	r.add(1)
@@ -118,7 +121,7 @@ func TestForeignEntriesAreSkippedAndNewerOnesStopTheReplica(t *testing.T) {
 	if strings.Count(r.log.String(), "another program") != 1 {
 		t.Error("the foreign entries must be logged once")
 	}
-	appendRaw(t, client, endChannel+1, []byte("newer"))
+	appendRaw(t, client, checksumChannel+1, []byte("newer"))
 	testkit.WantError(t, r.ended(), errNewer)
 	_, err := r.Submit(t.Context(), "", nil)
 	testkit.WantError(t, err, ErrStopped)
@@ -137,10 +140,11 @@ func TestASubmitThatGivesUpNamesItsID(t *testing.T) {
 	_, err := r.Submit(ctx, "", nil)
 	close(release)
 	testkit.WantError(t, err, ledger.ErrAppendUnknown)
+	r.add(3) // These batches must not release its id.
 	if result, err := r.Submit(t.Context(), errdefs.As(err).Meta["id"], nil); string(result) != "1" || err != nil {
 		t.Errorf("%q, %v", result, err)
 	}
-	r.state(1)
+	r.state(4)
 }
 
 func TestAReplicaWaitsForALedgerThatIsDown(t *testing.T) {
@@ -171,7 +175,7 @@ func TestAFolderOfAnotherLedgerIsNeverRead(t *testing.T) {
 	r := start(t, other, Options{Dir: first.folder.dir})
 	err := r.Read(t.Context(), ledger.Linearizable, func() { t.Error("it was read") })
 	testkit.WantError(t, err, ledger.ErrGenerationChanged)
-	if e := errdefs.As(r.ended()); e == nil || !strings.Contains(e.Remedy, first.folder.dir) {
-		t.Errorf("the remedy does not name the folder: %v", e)
+	if e := errdefs.As(r.ended()); e == nil || !strings.Contains(e.Remedy, "keep "+first.folder.dir) {
+		t.Errorf("the remedy does not say to keep the folder: %v", e)
 	}
 }

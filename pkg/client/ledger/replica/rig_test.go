@@ -6,9 +6,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"log/slog"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
@@ -23,12 +25,21 @@ type counter struct {
 	padding           int64 // Its snapshots have this many further bytes.
 	applies, restores int
 	beforeApply       func(command []byte)
-	restoreErr        error
+	beforeRestore     func() error
+	// A release skips the command "new" or stops at it if one of these is set.
+	skipsNew, stopsAtNew bool
+	format               byte // It writes snapshots of this format, and reads no later one.
 }
 
 func (c *counter) Apply(command []byte) []byte {
 	if c.beforeApply != nil {
 		c.beforeApply(command)
+	}
+	switch isNew := string(command) == "new"; {
+	case isNew && c.skipsNew:
+		return nil
+	case isNew && c.stopsAtNew:
+		return TooOld()
 	}
 	c.count++
 	c.applies++
@@ -37,14 +48,24 @@ func (c *counter) Apply(command []byte) []byte {
 
 // Snapshot drops the writer's errors, as a careless application would.
 func (c *counter) Snapshot(w io.Writer) error {
-	binary.Write(w, binary.BigEndian, c.count)
+	binary.Write(w, binary.BigEndian, c.count|int64(c.format)<<56)
 	w.Write(make([]byte, c.padding))
 	return nil
 }
 
 func (c *counter) Restore(r io.Reader) error {
 	c.restores++
-	return cmp.Or(c.restoreErr, binary.Read(r, binary.BigEndian, &c.count))
+	if c.beforeRestore != nil {
+		if err := c.beforeRestore(); err != nil {
+			return err
+		}
+	}
+	err := binary.Read(r, binary.BigEndian, &c.count)
+	if byte(c.count>>56) > c.format {
+		return errors.New("the format is unknown") // The count stays wrong, as in any half-restored state.
+	}
+	c.count &= 1<<56 - 1
+	return err
 }
 
 type testReplica struct {
@@ -64,6 +85,7 @@ func start(t *testing.T, client *ledger.Client, o Options, changes ...func(*test
 	var err error
 	r.Replica, err = New(client, r.counter, o)
 	testkit.Must(t, err)
+	r.agreement.patience = 0
 	for _, change := range changes {
 		change(r)
 	}
@@ -107,6 +129,23 @@ func (r *testReplica) state(count int64) (state counter) {
 		r.t.Fatalf("the count is %d, want %d", state.count, count)
 	}
 	return state
+}
+
+// channels counts the log's entries by their channels.
+func channels(t *testing.T, client *ledger.Client) map[int32]int {
+	t.Helper()
+	counts, b := map[int32]int{}, bounds(t, client)
+	for index := b.GetFirstIndex(); index <= b.GetCommittedIndex(); index++ {
+		entry, err := client.Get(t.Context(), index, ledger.Linearizable)
+		testkit.Must(t, err)
+		counts[entry.GetChannel()]++
+	}
+	return counts
+}
+
+func (r *testReplica) awaitLog(text string) {
+	r.t.Helper()
+	testkit.Eventually(r.t, text+" in the log", func() bool { return strings.Contains(r.log.String(), text) })
 }
 
 func bounds(t *testing.T, client *ledger.Client) *ledger.Bounds {

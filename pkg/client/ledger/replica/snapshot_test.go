@@ -63,12 +63,12 @@ func TestAnOvertakenReplicaAnswersItsWaitingCallsFromTheSnapshot(t *testing.T) {
 	_, err := ahead.Submit(t.Context(), id, nil)
 	testkit.Must(t, err)
 	testkit.Must(t, ahead.Snapshot(t.Context()))
-	var waiting *waiter
+	waiting := &submission{done: make(chan struct{})}
 	again := start(t, client, Options{Dir: behind.folder.dir}, func(r *testReplica) {
-		key, _ := parseCommandID(id)
-		waiting = r.submissions.join(key) // It stands for a Submit whose entry was purged before the replica read it.
+		waiting.id, _ = parseCommandID(id)
+		r.queue.byID[waiting.id] = waiting // It stands for a Submit whose entry was purged before the replica read it.
 	})
-	testkit.Must(t, again.await(t.Context(), waiting))
+	testkit.Must(t, again.await(t.Context(), waiting.done))
 	if state := again.state(2); state.applies != 0 || state.restores != 2 || string(waiting.outcome.result) != "2" {
 		t.Errorf("%+v, %+v", state, waiting.outcome)
 	}
@@ -182,7 +182,9 @@ func TestAReplicaThatCannotRestoreStops(t *testing.T) {
 	client := ledgertest.Start(t)
 	testkit.Must(t, start(t, client, Options{}, padded(1000)).Snapshot(t.Context()))
 	testkit.WantError(t, start(t, client, Options{MaxSnapshotSize: 100}).ended(), ErrSnapshotTooLarge)
-	r := start(t, client, Options{}, func(r *testReplica) { r.counter.restoreErr = ledger.ErrUnreachable })
+	r := start(t, client, Options{}, func(r *testReplica) {
+		r.counter.beforeRestore = func() error { return ledger.ErrUnreachable }
+	})
 	if err := r.ended(); errors.Is(err, ledger.ErrUnreachable) || !strings.Contains(err.Error(), "could not restore") {
 		t.Error(err)
 	}
@@ -192,28 +194,26 @@ func TestOnlyOneReplicaAppendsEachSnapshot(t *testing.T) {
 	t.Parallel()
 	client := ledgertest.Start(t)
 	options := Options{SnapshotAfter: 10 * (idSize + entryOverhead)}
+	startInOldFormat(t, client)
 	replicas := []*testReplica{start(t, client, options), start(t, client, options), start(t, client, options)}
 	for _, r := range replicas {
-		r.state(0)
+		r.state(1)
 	}
-	replicas[0].add(10)
+	replicas[0].add(9)
 	for _, r := range replicas {
 		r.state(10)
 		testkit.Eventually(t, "a saved snapshot", func() bool { return strings.Contains(r.log.String(), "has saved") })
 	}
-	replicas[0].add(1) // Each replica has asked for its snapshot before it applies this command.
+	var counts map[int32]int
+	testkit.Eventually(t, "three marks and an end", func() bool {
+		counts = channels(t, client)
+		return counts[markChannel] >= 3 && counts[endChannel] > 0
+	})
 	for _, r := range replicas {
-		r.state(11)
-		r.background.Wait()
-	}
-	counts := map[int32]int{}
-	for index := range bounds(t, client).GetCommittedIndex() + 1 {
-		entry, err := client.Get(t.Context(), index, ledger.Linearizable)
-		testkit.Must(t, err)
-		counts[entry.GetChannel()]++
-	}
-	if counts[markChannel] != 3 || counts[endChannel] != 1 {
-		t.Errorf("the log has %d marks and %d snapshots", counts[markChannel], counts[endChannel])
+		r.state(10)
+		if saved := strings.Count(r.log.String(), "has saved"); saved != 1 || counts[endChannel] != 1 {
+			t.Errorf("a replica has saved %d snapshots, and the log has %d", saved, counts[endChannel])
+		}
 	}
 }
 
@@ -254,7 +254,7 @@ func TestASnapshotOfAnotherGenerationAllowsNoPurge(t *testing.T) {
 	client := ledgertest.Start(t)
 	r := start(t, client, Options{})
 	r.add(3)
-	_, err := r.purge(t.Context(), 2, &snapshotFile{position: ledger.Position{Next: 3, Generation: 7}})
+	_, err := r.purge(t.Context(), 2, ledger.Position{Next: 3, Generation: 7})
 	testkit.WantError(t, err, ledger.ErrGenerationChanged)
 	if first := bounds(t, client).GetFirstIndex(); first != 0 {
 		t.Errorf("the log begins at %d", first)

@@ -2,13 +2,14 @@ package replica
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 	"sync"
 )
 
-// outcome is what became of a command or of a mark.
+// outcome is what became of a command.
 type outcome struct {
-	result []byte        // It is a command's result.
-	file   *snapshotFile // It is a mark's snapshot, which the waiting call closes.
+	result []byte
 	err    error
 }
 
@@ -20,77 +21,55 @@ func (o outcome) forCaller() ([]byte, error) {
 	return bytes.Clone(o.result), o.err
 }
 
-// waiter is shared by the calls that wait for the same entry.
-type waiter struct {
-	settled chan struct{}
-	outcome outcome // It may be read once settled is closed.
-	calls   int
+// savedSnapshot is what became of a mark.
+type savedSnapshot struct {
+	token    token
+	file     *snapshotFile // The call that has appended the mark closes it.
+	checksum *checksum     // It is nil in format 1.
+	err      error
 }
 
-func (w *waiter) isSettled() bool {
-	select {
-	case <-w.settled:
-		return true
-	default:
-		return false
-	}
+// markWaiter is a call that has appended a mark.
+type markWaiter struct {
+	done  chan struct{}
+	saved savedSnapshot // It may be read once done is closed.
 }
 
-// waiters hands outcomes from the goroutine of Run to the calls that wait for them. The zero value is usable.
-type waiters[K comparable] struct {
+// markWaiters hands snapshots to the calls that wait for them. The zero value is usable.
+type markWaiters struct {
 	mu  sync.Mutex
-	all map[K]*waiter
+	all map[token]*markWaiter
 }
 
-// join must be called before the entry is appended, and leave when the call ends.
-func (ws *waiters[K]) join(key K) *waiter {
+// join must be called before the mark is appended. The call must end with settle.
+func (ws *markWaiters) join(t token) *markWaiter {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	w := ws.all[key]
-	if w == nil {
-		if ws.all == nil {
-			ws.all = map[K]*waiter{}
-		}
-		w = &waiter{settled: make(chan struct{})}
-		ws.all[key] = w
+	if ws.all == nil {
+		ws.all = map[token]*markWaiter{}
 	}
-	w.calls++
-	return w
-}
-
-func (ws *waiters[K]) leave(key K, w *waiter) {
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	if w.calls--; w.calls == 0 && ws.all[key] == w {
-		delete(ws.all, key)
-	}
+	ws.all[t] = &markWaiter{done: make(chan struct{})}
+	return ws.all[t]
 }
 
 // settle reports whether a call was waiting.
-func (ws *waiters[K]) settle(key K, o outcome) bool {
+func (ws *markWaiters) settle(t token, saved savedSnapshot) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	return ws.settleLocked(key, o)
+	w := ws.all[t]
+	if w != nil {
+		delete(ws.all, t)
+		w.saved = saved
+		close(w.done)
+	}
+	return w != nil
 }
 
-// settleAll settles each waiter for which judge has an outcome.
-func (ws *waiters[K]) settleAll(judge func(K) (outcome, bool)) {
+func (ws *markWaiters) failAll(err error) {
 	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	for key := range ws.all {
-		if o, ok := judge(key); ok {
-			ws.settleLocked(key, o)
-		}
+	waiting := slices.Collect(maps.Keys(ws.all))
+	ws.mu.Unlock()
+	for _, t := range waiting {
+		ws.settle(t, savedSnapshot{err: err})
 	}
-}
-
-func (ws *waiters[K]) settleLocked(key K, o outcome) bool {
-	w := ws.all[key]
-	if w == nil {
-		return false
-	}
-	delete(ws.all, key)
-	w.outcome = o
-	close(w.settled)
-	return true
 }

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"encoding/gob"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"maps"
@@ -18,8 +18,8 @@ import (
 // command is that of pkg/client/examples/kv.
 type command struct {
 	Key, Value []byte
-	Swap       bool   `json:",omitempty"`
-	Old        []byte `json:",omitempty"`
+	Swap       bool   `json:",omitzero"`
+	Old        []byte `json:",omitzero"`
 }
 
 // store is the state machine of pkg/client/examples/kv.
@@ -31,7 +31,7 @@ type pair struct{ Key, Value string }
 
 func (s *store) Apply(entry *raft.Log) any {
 	var c command
-	if err := json.Unmarshal(entry.Data, &c); err != nil {
+	if err := json.Unmarshal(entry.Data, &c, json.RejectUnknownMembers(true)); err != nil {
 		return err
 	}
 	previous := s.values[string(c.Key)]

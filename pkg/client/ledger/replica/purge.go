@@ -1,0 +1,86 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+const (
+	// purgeTimeout leaves no time for a recovery between the check of the generation and the purge.
+	purgeTimeout = 5 * time.Second
+	// roomInterval is the least time between two attempts to make room in a full ledger.
+	roomInterval = 250 * time.Millisecond
+)
+
+var errNothingToPurge = errdefs.New(errdefs.ResourceExhausted, "NOTHING_TO_PURGE",
+	"the log has no entries before its newest complete snapshot").
+	WithRemedy("enlarge the members' disks to five times the snapshot's size; commands then go on by themselves")
+
+// purge is one try. It checks the generation first, because a recovery may have lost the snapshot's end.
+func (r *Replica) purge(ctx context.Context, floor int64, history ledger.Position) (*ledger.Purged, error) {
+	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
+	defer cancel()
+	bounds, err := r.client.Bounds(ctx, ledger.Linearizable)
+	switch {
+	case err != nil:
+		return nil, err
+	case !sameHistory(history, bounds):
+		return nil, errRecovered
+	}
+	return r.client.Purge(ctx, floor)
+}
+
+// noteFailure takes the error of a call of the ledger, or nil.
+func (r *Replica) noteFailure(err error) {
+	if r.options.Purge && errors.Is(err, vfs.ErrNoSpace) {
+		r.full.ring()
+	}
+}
+
+// makeRoom purges a full ledger up to its newest complete snapshot, until ctx ends. A regular purge cannot help then,
+// because it needs room for a new snapshot first.
+func (r *Replica) makeRoom(ctx context.Context) {
+	var warnedAt time.Time
+	for r.full.wait(ctx) {
+		err := r.purgeToNewest(ctx)
+		if err != nil && ctx.Err() == nil && time.Since(warnedAt) > warningInterval {
+			warnedAt = time.Now()
+			r.options.Logger.Error("the ledger is full, and the replica cannot purge it", slog.Any("error", err))
+		}
+		backoff.Sleep(ctx, roomInterval)
+		select {
+		case <-r.full: // That failure may be from before the purge.
+		default:
+		}
+	}
+}
+
+func (r *Replica) purgeToNewest(ctx context.Context) error {
+	bounds, err := r.bounds(ctx)
+	if err != nil {
+		return err
+	}
+	newest, index, err := r.findEnd(ctx, bounds.GetFirstIndex(), bounds.GetCommittedIndex())
+	switch {
+	case err != nil:
+		return err
+	case index < 0 || newest.mark == bounds.GetFirstIndex():
+		return errNothingToPurge
+	case r.agreement.differsAfter(newest.mark):
+		return ErrDiverged
+	}
+	history := ledger.Position{GroupID: bounds.GetGroupId(), Generation: bounds.GetGeneration().GetId()}
+	if _, err := r.purge(ctx, newest.mark, history); err != nil {
+		return err
+	}
+	r.options.Logger.Warn("the ledger was full, and was purged up to its newest snapshot; give its members larger disks",
+		slog.Int64("index", newest.mark))
+	return nil
+}
