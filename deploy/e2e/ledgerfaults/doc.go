@@ -21,14 +21,15 @@
 // seed is printed; -seed and -first repeat the plan of faults, not the same interleaving. The disk that is filled is a tmpfs; where
 // none may be mounted the summary says so.
 //
-// TestReplicas runs three replicas of the example's key-value store as processes (kvserver), for a quarter of -duration
+// TestReplicas runs three replicas of a key-value store as processes (kvserver), for a quarter of -duration
 // up to 150 s, and at least until each fault has happened. Eight callers put, swap and get; without an answer they
 // repeat a command with its id at another replica. Leaders are killed and partitioned, while replicas are killed, cut
-// off or wiped until a purge has overtaken them. Then a member is replaced. Porcupine must accept the history, and
-// reject it with a local read at a replica that is cut off. The replicas must end equal. At last a recovery loses a
-// command that they have applied: a running replica and one that was down must stop with ErrGenerationChanged, and a
-// wiped one must go on. A replica that is cut off cannot read, but may still append at a leader whose address it was
-// told.
+// off or wiped until a purge has overtaken them. Then a replica starts 150 ms away, one gets five times its capacity,
+// a rolling release submits a new command too early, the disk is full, and a member is replaced. Porcupine must accept
+// the history, and reject it with a local read at a replica that is cut off. The replicas must end equal. At last a
+// recovery loses a command that they have applied: a running replica and one that was down must stop with
+// ErrGenerationChanged, and a wiped one must go on. A replica that is cut off cannot read, but may still append at a
+// leader whose address it was told.
 //
 // TestKillLeader kills the leader -kills times under load, and reports how long it took until the next leader
 // acknowledged an append, as a ratio to the upper bound of the election timeout. TestIsolateFollower cuts a follower

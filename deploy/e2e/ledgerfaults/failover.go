@@ -94,7 +94,7 @@ const goalP50, goalP99 = 2, 4
 
 // underLoad calls do with a fresh group that has the default times, and writers.
 func underLoad(ctx context.Context, r *rig.Run, do func(*group, *writers)) {
-	w := &writers{c: newGroup(ctx, r.Launcher(), shipped, false)}
+	w := &writers{c: newGroup(ctx, r.Launcher(), shipped, plainGroup)}
 	defer w.Cancel()
 	for i := range writerCount {
 		w.Go(ctx, func(ctx context.Context) { w.write(ctx, i%copies) })

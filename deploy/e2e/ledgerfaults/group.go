@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -37,7 +38,7 @@ type group struct {
 	nodes cluster.Ledger
 	links cluster.Mesh
 	conns []*grpc.ClientConn
-	disk  *faults.Disk // of n0; nil: its disk is that of all
+	disk  *faults.Disk // It is nil if no disk can be filled.
 
 	earlier     []*faults.Process // the nodes of a group that had the same addresses; one runs at a time
 	earlierLast int64             // their last entry
@@ -45,16 +46,31 @@ type group struct {
 	folders sync.RWMutex // no node is started while a folder is wiped, or an earlier node has its address
 }
 
-// newGroup starts three nodes, with files so small that rounds fill several, and waits until they have a leader. With
-// tortured there was an earlier group, and n0 has a disk of its own that can be filled, if one may be mounted. The
+// groupKind says what a group has besides its nodes. A disk that can be filled is only there if one may be mounted.
+type groupKind int
+
+const (
+	plainGroup    groupKind = iota
+	torturedGroup           // There was an earlier group, and n0 has a disk that can be filled.
+	oneDiskGroup            // All nodes share a disk that can be filled.
+)
+
+// newGroup starts three nodes, with files so small that rounds fill several, and waits until they have a leader. The
 // group ends with its launcher.
-func newGroup(ctx context.Context, l *cluster.Launcher, t timing, tortured bool) *group {
+func newGroup(ctx context.Context, l *cluster.Launcher, t timing, kind groupKind) *group {
 	must.Do(l.SetKeys(rights.NewKey()))
-	c := &group{Launcher: l, timing: t, nodes: l.Ledger(l.Dir, "group=torture",
+	dir, tortured := l.Dir, kind == torturedGroup
+	if kind == oneDiskGroup {
+		dir = filepath.Join(dir, "disk")
+	}
+	c := &group{Launcher: l, timing: t, nodes: l.Ledger(dir, "group=torture",
 		"mappedFileSizeForEntryData=256KiB", "mappedFileSizeForEntryIndex=32KiB", fmt.Sprint("minElectionTimeout=", t.least),
 		fmt.Sprint("maxElectionTimeout=", t.most), fmt.Sprint("heartBeatTimeInterval=", t.heartbeat))}
 	if tortured {
-		if disk, err := l.Mount(c.nodes[0].Dir, faults.SmallDisk); !errors.Is(err, faults.ErrNoDisk) {
+		dir = c.nodes[0].Dir
+	}
+	if kind != plainGroup {
+		if disk, err := l.Mount(dir, faults.SmallDisk); !errors.Is(err, faults.ErrNoDisk) {
 			c.disk = must.Get(disk, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 // The requests of kvserver that a history has.
 const (
 	kvPut  = "put"
+	kvSet  = "set" // It is a put that only release 2 knows.
 	kvSwap = "swap"
 	kvGet  = "get"
 	kvPeek = "peek"
@@ -30,7 +31,7 @@ func checkStore(ops []porcupine.Operation) porcupine.CheckResult {
 		Step: func(state, input, output any) (bool, any) {
 			q := input.(request) //nolint:errcheck // as it was recorded
 			fits := output == nil || output == state
-			if q.verb == kvPut || q.verb == kvSwap && state == q.old {
+			if q.verb == kvPut || q.verb == kvSet || q.verb == kvSwap && state == q.old {
 				return fits, q.value
 			}
 			return fits, state

@@ -83,6 +83,10 @@ func (l *storeLoad) step(ctx context.Context, c *storeCaller) {
 	if n%3 == 1 {
 		q.verb, q.old = kvSwap, c.seen
 	}
+	if n%4 == 3 { // A call without an id has one try, because it must not be repeated.
+		l.tryOnce(ctx, c.at, q)
+		return
+	}
 	q.id, c.at, _ = l.insist(ctx, c.at, request{verb: "id"})
 	answer, at, known := l.do(ctx, c.at, q)
 	c.at, c.seen = at, q.value
@@ -101,6 +105,17 @@ func (l *storeLoad) do(ctx context.Context, first int, q request) (answer string
 	}
 	l.record(o)
 	return answer, at, known
+}
+
+// tryOnce makes a command of the history without an id. If it fails, it is not known whether it is applied.
+func (l *storeLoad) tryOnce(ctx context.Context, at int, q request) {
+	ctx, cancel := context.WithTimeout(ctx, oneTry)
+	defer cancel()
+	o := porcupine.Operation{Input: q, Call: l.now(), Return: never}
+	if answer, err := l.ask(ctx, at, q); err == nil {
+		o.Output, o.Return = answer, l.now()
+	}
+	l.record(o)
 }
 
 // repeat sends a command again that has had an answer. The history does not get it, as it must change nothing.

@@ -137,6 +137,7 @@ func (s *storeScene) changeMembers(ctx context.Context, id int) {
 // loseAppliedCommands recovers the group from a member that lacks a command which all replicas have applied. r0 runs
 // meanwhile, and r1 is down until the new log is longer than the old one. r2 is wiped, as the guide says, and goes on.
 func (s *storeScene) loseAppliedCommands(ctx context.Context) {
+	const byRecovery = "stopped by a recovery"
 	c, l, lost := s.group, s.load, request{verb: kvGet, key: "lost"}
 	s.Say("a recovery loses what the replicas have applied")
 	s.command(ctx, 0, lost.key, "kept")
@@ -158,7 +159,7 @@ func (s *storeScene) loseAppliedCommands(ctx context.Context) {
 	s.replicas[0].Excuse(true)
 	must.Get(cluster.Output(ctx, "", c.nodes[0].Command("recover", "-use-peers", "-yes").Args...))
 	c.heal()
-	s.awaitStop(ctx, s.replicas[0], "a running replica")
+	s.awaitStop(ctx, s.replicas[0], "a running replica", byRecovery)
 
 	must.Do(s.replicas[2].Start())
 	got := l.askOnly(ctx, 2, lost)
@@ -168,15 +169,15 @@ func (s *storeScene) loseAppliedCommands(ctx context.Context) {
 	}
 	s.replicas[1].Excuse(true)
 	must.Do(s.replicas[1].Start())
-	s.awaitStop(ctx, s.replicas[1], "a replica that was down")
+	s.awaitStop(ctx, s.replicas[1], "a replica that was down", byRecovery)
 }
 
 // awaitStop waits until a replica has ended by itself, and checks its last words.
-func (s *storeScene) awaitStop(ctx context.Context, r *storeReplica, who string) {
+func (s *storeScene) awaitStop(ctx context.Context, r *storeReplica, who, cause string) {
 	must.Do(s.apps.Await(ctx, "the end of "+who, func() bool { return r.PID() == 0 }))
 	lines := strings.Split(strings.TrimSpace(string(must.Get(os.ReadFile(r.Log)))), "\n")
 	last := lines[len(lines)-1]
 	s.Say("%s: %s", r.Name, last)
-	named := strings.Contains(last, "stopped by a recovery")
-	s.Check(who+" stops with ErrGenerationChanged", named, "true", named)
+	named := strings.Contains(last, cause)
+	s.Check(who+" is "+cause, named, "true", named)
 }

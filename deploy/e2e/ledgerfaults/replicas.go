@@ -28,7 +28,7 @@ type storeReplica struct {
 	links []*faults.Link // to each member
 }
 
-// storeScene is three replicas of the example's store on a group.
+// storeScene is three replicas of a key-value store on a group.
 type storeScene struct {
 	*rig.Run
 	group    *group
@@ -55,6 +55,10 @@ func playReplicas(ctx context.Context, r *rig.Run, duration time.Duration) {
 	for end, more := time.Now().Add(min(duration, longestStoreScene)), true; more; more = time.Now().Before(end) {
 		s.playFaults(ctx, random)
 	}
+	s.moveAway(ctx, random.IntN(copies))
+	s.overload(ctx, random.IntN(copies))
+	s.release(ctx)
+	s.fillDisk(ctx)
 	s.changeMembers(ctx, random.IntN(copies)) // last, because the links between the members fit less exactly then
 	s.load.Stop()
 	s.compareStates(ctx)
@@ -65,7 +69,7 @@ func playReplicas(ctx context.Context, r *rig.Run, duration time.Duration) {
 func (s *storeScene) start(ctx context.Context) {
 	s.apps.Bin = s.Root
 	must.Get(cluster.Output(ctx, "", "go", "build", "-o", s.Root+"/", "./deploy/e2e/ledgerfaults/kvserver"))
-	s.group = newGroup(ctx, s.Launcher("ledger"), shortTimes, false)
+	s.group = newGroup(ctx, s.Launcher("ledger"), shortTimes, oneDiskGroup)
 	transport := &http.Transport{MaxIdleConnsPerHost: storeCallers}
 	s.load = &storeLoad{began: s.Began, http: &http.Client{Transport: transport}}
 	for i := range copies {

@@ -63,7 +63,7 @@ func (t *torture) playLife(ctx context.Context, l *cluster.Launcher, end time.Ti
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t.book, t.carried = newBook(), nil
-	must.In("a fresh cluster", func() { t.group = newGroup(ctx, l, shortTimes, true) })
+	must.In("a fresh cluster", func() { t.group = newGroup(ctx, l, shortTimes, torturedGroup) })
 	for {
 		round := t.nextRound
 		t.nextRound++

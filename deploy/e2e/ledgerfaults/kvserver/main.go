@@ -1,25 +1,29 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"io"
 	"log"
-	"log/slog"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/client/examples/kv"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/client/ledger/replica"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// snapshotAfter is so small that snapshots and purges happen during all faults.
-const snapshotAfter = 128 << 10
+const (
+	// snapshotAfter is so small by default that snapshots and purges happen during all faults.
+	snapshotAfter = 128 << 10
+	// A command of /pad has this size and this deadline.
+	padSize, padDeadline = 100 << 10, 5 * time.Second
+)
 
 func main() {
 	settings := map[string]string{}
@@ -32,6 +36,9 @@ func main() {
 	err := run(settings)
 	if errors.Is(err, ledger.ErrGenerationChanged) {
 		log.Fatal("stopped by a recovery: ", err)
+	}
+	if errors.Is(err, replica.ErrTooOld) {
+		log.Fatal("stopped by a later release: ", err)
 	}
 	log.Fatal("stopped: ", err)
 }
@@ -49,20 +56,29 @@ func run(settings map[string]string) error {
 	if err != nil {
 		return err
 	}
-	store, err := kv.Open(c, replica.Options{
-		Dir: settings["dir"], SnapshotAfter: snapshotAfter, Purge: true, Logger: slog.Default(),
+	after, _ := strconv.ParseInt(settings["after"], 10, 64) // Without the setting, it is 0.
+	h := handler{machine: &machine{state: state{Values: map[string]string{}}, knowsSet: settings["release"] == "2"}}
+	var release replica.Machine = h.machine
+	if h.machine.knowsSet {
+		release = secondRelease{h.machine}
+	}
+	h.replica, err = replica.New(c, release, replica.Options{
+		Dir: settings["dir"], SnapshotAfter: cmp.Or(after, snapshotAfter), Purge: settings["purge"] != "false",
 	})
 	if err != nil {
 		return err
 	}
-	server := &http.Server{Addr: settings["listen"], Handler: handler{store}, ReadHeaderTimeout: time.Minute}
+	server := &http.Server{Addr: settings["listen"], Handler: h, ReadHeaderTimeout: time.Minute}
 	ended := make(chan error, 2)
 	go func() { ended <- server.ListenAndServe() }()
-	go func() { ended <- store.Run(context.Background()) }()
+	go func() { ended <- h.replica.Run(context.Background()) }()
 	return <-ended
 }
 
-type handler struct{ store *kv.Store }
+type handler struct {
+	replica *replica.Replica
+	machine *machine
+}
 
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	answer, err := h.answer(r)
@@ -76,28 +92,38 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (h handler) answer(r *http.Request) (string, error) {
-	ctx, id, key, value := r.Context(), r.FormValue("id"), r.FormValue("key"), r.FormValue("value")
-	switch r.URL.Path {
-	case "/id":
-		return h.store.NewID(ctx)
-	case "/put":
-		return h.store.Put(ctx, id, key, value)
-	case "/swap":
-		return h.store.Swap(ctx, id, key, r.FormValue("old"), value)
-	case "/get":
-		return h.store.Get(ctx, key)
-	case "/peek":
-		return h.store.Peek(ctx, key)
-	case "/snapshot":
-		return "", h.store.Snapshot(ctx)
-	case "/all":
-		all, err := h.store.All(ctx)
-		if err != nil {
-			return "", err
-		}
-		text, err := json.Marshal(all)
-		return string(text), err
+func (h handler) answer(r *http.Request) (answer string, err error) {
+	ctx, key := r.Context(), r.FormValue("key")
+	switch verb := strings.TrimPrefix(r.URL.Path, "/"); verb {
+	case "id":
+		return h.replica.NewID(ctx)
+	case "put", "set", "swap":
+		return h.submit(ctx, r.FormValue("id"), command{verb, key, r.FormValue("old"), r.FormValue("value")})
+	case "pad":
+		ctx, cancel := context.WithTimeout(ctx, padDeadline)
+		defer cancel()
+		return h.submit(ctx, "", command{Verb: verb, Value: strings.Repeat(".", padSize)})
+	case "flood":
+		return h.flood(ctx)
+	case "get":
+		err = h.replica.Read(ctx, ledger.Linearizable, func() { answer = h.machine.Values[key] })
+	case "peek":
+		err = h.replica.Read(ctx, ledger.Local, func() { answer = h.machine.Values[key] })
+	case "snapshot":
+		err = h.replica.Snapshot(ctx)
+	case "all":
+		err = h.replica.Read(ctx, ledger.Linearizable, func() {
+			text, _ := json.Marshal(h.machine.Values) // A map of strings cannot fail.
+			answer = string(text)
+		})
+	default:
+		err = errors.New("there is no such request")
 	}
-	return "", errors.New("there is no such request")
+	return answer, err
+}
+
+func (h handler) submit(ctx context.Context, id string, c command) (string, error) {
+	body, _ := json.Marshal(c) // Strings cannot fail.
+	result, err := h.replica.Submit(ctx, id, body)
+	return string(result), err
 }
