@@ -21,6 +21,8 @@ const (
 	// windowShare of the limit may wait unread in a stream.
 	windowShare = 1024
 	leastWindow = 64 << 10
+	// farWindow carries 5 MB/s over a round trip of 150 ms, although gRPC renews a window only by quarters.
+	farWindow = 1 << 20
 	// memoryWait is how long a call waits for its share.
 	memoryWait = 3 * time.Second
 	// stallTime is after what a message that its client does not send, or take, no longer keeps others waiting.
@@ -49,8 +51,12 @@ func newMemory(limit int64, maxMessage int) *memory {
 }
 
 // windowSize returns the flow control window of a stream, bytes.
-func windowSize(limit int64) int32 {
-	return int32(max(leastWindow, min(streamWindow, limit/windowShare)))
+func (o *ServerOptions) windowSize() int32 {
+	least := int64(leastWindow)
+	if o.FarStreams {
+		least = farWindow
+	}
+	return int32(max(least, min(streamWindow, o.MemoryLimit/windowShare)))
 }
 
 // bound returns d with methods that wait for memory.

@@ -109,6 +109,8 @@ type ServerOptions struct {
 	Network *network.Network
 	// MemoryLimit is the server's part of the process's memory limit, bytes; 0: all of it.
 	MemoryLimit int64
+	// FarStreams says that a single stream must be able to fill a distant link, however little memory the server has.
+	FarStreams bool
 	// Guard checks the callers of all services but health, also those in its process; nil: no caller is checked.
 	Guard Guard
 	// Tuning overrides this package's settings of gRPC, which suit a few busy connections.
@@ -214,7 +216,7 @@ func (s *Server) grpcOptions(creds credentials.TransportCredentials) []grpc.Serv
 		grpc.MaxSendMsgSize(o.MaxMessage),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
-		grpc.InitialWindowSize(windowSize(o.MemoryLimit)),
+		grpc.InitialWindowSize(o.windowSize()),
 		grpc.InitialConnWindowSize(connWindow),
 		grpc.ReadBufferSize(buffer),
 		grpc.WriteBufferSize(buffer),

@@ -407,6 +407,7 @@ func (a *app) openServer() error {
 		OtherProtocol: lanes.Accept, Guard: a.rights, StopTimeLeft: a.env.StopTimeLeft, Advertise: a.cfg.Advertise,
 		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), Network: a.env.Machine.Network, MemoryLimit: a.env.MemoryLimit(),
+		FarStreams:    true, // All sends of a distant proxy take one stream.
 		PacedService:  storagev1.MessageService_ServiceDesc.ServiceName,
 		LargeRequests: []string{storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName},
 		LargeReplies: []string{
