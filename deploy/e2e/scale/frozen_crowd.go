@@ -3,6 +3,8 @@ package scale
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -72,7 +74,21 @@ func (r *run) besideFrozenCrowd(ctx context.Context, l *cluster.Launcher) {
 			r.judgeHealthy("crowd: "+healthy[i].name, t)
 		}
 		must.Dof(filling.Wait(), "send the backlog")
+		closed := s.stalledConnections(ctx)
+		r.Check("crowd: connections that the proxy has closed for their memory", closed, "> 0", closed > 0)
 	})
+}
+
+var stalledMetric = regexp.MustCompile(`(?m)^proxy_stalled_connections_total\S* (\d+)$`)
+
+// stalledConnections shows whether the crowd has really used up the memory for answers.
+func (s *site) stalledConnections(ctx context.Context) (closed int) {
+	for _, p := range s.Nodes[0].Processes() {
+		if found := stalledMetric.FindStringSubmatch(must.Get(rig.Fetch(ctx, "http://"+p.Debug+"/metrics"))); found != nil {
+			closed += must.Get(strconv.Atoi(found[1]))
+		}
+	}
+	return closed
 }
 
 // gather starts the consumers, each in a group of its own. It returns when each has got a first message.

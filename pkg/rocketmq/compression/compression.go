@@ -29,6 +29,11 @@ func IsGzip(body []byte, sysFlag int32) bool {
 // Undo returns a body as it was before its producer compressed it, if it did. For one that cannot be decompressed, or
 // not within MaxPlain, it returns the body as it is, and false.
 func Undo(body []byte, sysFlag int32) (_ []byte, plain bool) {
+	return UndoWithin(body, sysFlag, MaxPlain)
+}
+
+// UndoWithin is Undo for a body of at most limit bytes.
+func UndoWithin(body []byte, sysFlag int32, limit int) (_ []byte, plain bool) {
 	var r io.Reader
 	var err error
 	switch {
@@ -46,8 +51,8 @@ func Undo(body []byte, sysFlag int32) (_ []byte, plain bool) {
 	if err != nil {
 		return body, false
 	}
-	out, err := io.ReadAll(io.LimitReader(r, MaxPlain+1))
-	if err != nil || len(out) == 0 || len(out) > MaxPlain {
+	out, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if err != nil || len(out) == 0 || len(out) > limit {
 		return body, false
 	}
 	return out, true

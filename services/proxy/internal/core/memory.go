@@ -29,9 +29,14 @@ type lack struct {
 	bytes  int64
 }
 
+// takeClaimed leaves a claim that still waits. The read may be a late one at another broker group, and the parked receive
+// would then never be woken.
 func (m *receiveMemory) takeClaimed() overload.Reservation {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.claimed.IsWaiting() {
+		return m.share.Reserve()
+	}
 	taken := m.claimed
 	m.claimed = m.share.Reserve()
 	return taken
@@ -46,12 +51,13 @@ func (m *receiveMemory) await(l *lack, granted func()) {
 func (m *receiveMemory) isGranted() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.claimed.Ensure(nil, 0)
+	return !m.claimed.IsWaiting()
 }
 
 func (m *receiveMemory) releaseClaimed() {
-	taken := m.takeClaimed()
-	taken.Release()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.claimed.Release()
 }
 
 // batchMemory is the coordinator.Memory of a read at one broker group.
@@ -112,11 +118,14 @@ func (m *batchMemory) fit(b *coordinator.Batch) {
 }
 
 // decompress returns the plain body of a message, or nil if the message stays as it is. The size of a plain body is
-// not known before, so only a few are made at a time.
+// not known before, so only a few large ones are made at a time. Small ones do not wait for them.
 func (c *Core) decompress(d coordinator.Delivery) []byte {
 	body, sysFlag := d.GetMessage().GetBody(), d.GetMessage().GetSysFlag()
 	if sysFlag&record.SysFlagCompressed == 0 || compression.IsGzip(body, sysFlag) {
 		return nil
+	}
+	if plain, ok := compression.UndoWithin(body, sysFlag, overload.LargeBody); ok {
+		return plain
 	}
 	c.decompressions <- struct{}{}
 	defer func() { <-c.decompressions }()

@@ -193,11 +193,11 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 		}
 		return Batch{}, err
 	}
-	return r.deliverable(Batch{batch, b, &memory.Reservation}, memory, isLite)
+	return r.deliverable(ctx, Batch{batch, b, &memory.Reservation}, memory, isLite)
 }
 
 // deliverable returns the part of a batch that the consumer gets. It gives a batch back that has no such part.
-func (r *receive) deliverable(b Batch, memory *batchMemory, isLite bool) (Batch, error) {
+func (r *receive) deliverable(ctx context.Context, b Batch, memory *batchMemory, isLite bool) (Batch, error) {
 	switch {
 	case len(b.Messages) == 0:
 		memory.Release()
@@ -207,7 +207,8 @@ func (r *receive) deliverable(b Batch, memory *batchMemory, isLite bool) (Batch,
 		return Batch{}, ErrKindUnknown
 	}
 	if memory.fit(b.Batch); len(b.Messages) == 0 {
-		b.GiveBack()
+		b.Return(ctx)
+		memory.Release()
 		return Batch{}, ErrNoMessage
 	}
 	return b, nil

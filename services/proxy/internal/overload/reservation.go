@@ -44,6 +44,9 @@ func (r *Reservation) Share() *Share { return r.share }
 // Bytes returns what is reserved.
 func (r *Reservation) Bytes() int64 { return r.bytes }
 
+// IsWaiting reports whether Await has made a claim that is not granted yet.
+func (r *Reservation) IsWaiting() bool { return r.claim != nil && !r.claim.isGranted.Load() }
+
 // Widen reserves up to most bytes in all, and returns Bytes. It never waits. The answer has so many bytes already, and
 // the rest is read at a source. That is nil if nothing is read.
 func (r *Reservation) Widen(from *Source, has, most int64) int64 {
@@ -69,7 +72,7 @@ func (r *Reservation) Widen(from *Source, has, most int64) int64 {
 // Ensure reports whether n bytes in all are reserved, and takes them if that needs no wait. They are for a read at a
 // source, unless that is nil.
 func (r *Reservation) Ensure(from *Source, n int64) bool {
-	if r.claim != nil && !r.claim.isGranted.Load() {
+	if r.IsWaiting() {
 		return false
 	}
 	if r.endClaim(); n <= r.bytes {
