@@ -422,6 +422,10 @@ func (a *app) openServer() error {
 		return err
 	}
 	a.env.Defer("local address", func(error) error { a.server.Withdraw(); return nil })
+	return a.registerServices(lanes)
+}
+
+func (a *app) registerServices(lanes *lane.Server) error {
 	a.rights.Register(a.server)
 	messages := rpc.NewMessageServer(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()
