@@ -44,7 +44,7 @@ func (r Reserve) mend(failure error, name string, content []byte) error {
 		return failure
 	}
 	switch err := r.exchange(name, content); {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errors.ErrUnsupported):
+	case errors.Is(err, fs.ErrNotExist):
 		return failure
 	case err != nil:
 		return fmt.Errorf("replace %s by its reserve: %w", filepath.Base(name), err)
@@ -67,7 +67,8 @@ func (r Reserve) exchange(name string, content []byte) error {
 	if err := fill(f, content); err != nil {
 		return err
 	}
-	if err = r.FS.Exchange(r.Path, name); errors.Is(err, fs.ErrNotExist) { // The file is written for the first time.
+	// The reserve is used up if the file is written for the first time, or if this file system cannot exchange files.
+	if err = r.FS.Exchange(r.Path, name); errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) {
 		err = r.FS.Rename(r.Path, name)
 	}
 	if err != nil {

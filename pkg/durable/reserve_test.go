@@ -1,6 +1,7 @@
 package durable_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -44,6 +45,22 @@ func TestAReserveBecomesAFileThatIsWrittenForTheFirstTime(t *testing.T) {
 	disk.SetQuota(disk.Used())
 	testkit.Must(t, reserve.WriteFile("x", []byte("first")))
 	if data := testkit.ReadFile(t, disk.CrashClone(memfs.OnlySynced), "x"); string(data) != "first" {
+		t.Errorf("the disk has %q", data)
+	}
+}
+
+type withoutExchange struct{ vfs.FS }
+
+func (withoutExchange) Exchange(string, string) error { return errors.ErrUnsupported }
+
+func TestAReserveServesOnceWhereFilesCannotBeExchanged(t *testing.T) {
+	disk := memfs.New()
+	reserve := durable.Reserve{FS: withoutExchange{disk}, Path: "x.reserve"}
+	testkit.Must(t, reserve.WriteFile("x", []byte("first")))
+	testkit.Must(t, reserve.Keep())
+	disk.SetQuota(disk.Used())
+	testkit.Must(t, reserve.WriteFile("x", []byte("second")))
+	if data := testkit.ReadFile(t, disk.CrashClone(memfs.OnlySynced), "x"); string(data) != "second" {
 		t.Errorf("the disk has %q", data)
 	}
 }

@@ -64,8 +64,8 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		DroppedMessages: int64(s.Dropped), DiskFullRefusals: int64(s.NoRoom), LogSize: a.log.Size(),
 		StartedAt: timestamppb.New(started), Version: a.env.Version, Elections: int64(s.Counters.Elections),
 		PushRetries: int64(s.Counters.Retries), WindowStart: int64(a.appender.WindowStart()),
-		DiskFullTransfers: int64(s.HandedOver),
-		Floor:             int64(a.node.Purgeable().Floor), Generation: peer.EncodeGeneration(s.Generation),
+		DiskFullTransfers: int64(s.HandedOver), DiskFull: s.DiskFull != nil || s.NoSpace != nil,
+		Floor: int64(a.node.Purgeable().Floor), Generation: peer.EncodeGeneration(s.Generation),
 		Members: peer.EncodeMembers(s.Record), MembersIndex: int64(s.Record.At.Index), Key: uint64(s.Key),
 		GroupId: new(s.Group.ID), GroupIdSettled: s.Group.Settled, ClaimedBy: string(a.claimedBy()),
 	}

@@ -534,6 +534,8 @@ type StatusResponse struct {
 	WindowStart int64 `protobuf:"varint,29,opt,name=window_start,json=windowStart,proto3" json:"window_start,omitempty"`
 	// Leaderships that the node handed over because its disk was full and another member's was not.
 	DiskFullTransfers int64 `protobuf:"varint,30,opt,name=disk_full_transfers,json=diskFullTransfers,proto3" json:"disk_full_transfers,omitempty"`
+	// The node takes no entries now, because its disk is full.
+	DiskFull bool `protobuf:"varint,40,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`
 	// Members whose committed entries contradict this node's, as a leader finds out and the member that it asks; reason and remedy say
 	// what to do.
 	Contradicts []string `protobuf:"bytes,31,rep,name=contradicts,proto3" json:"contradicts,omitempty"`
@@ -799,6 +801,13 @@ func (x *StatusResponse) GetDiskFullTransfers() int64 {
 		return x.DiskFullTransfers
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetDiskFull() bool {
+	if x != nil {
+		return x.DiskFull
+	}
+	return false
 }
 
 func (x *StatusResponse) GetContradicts() []string {
@@ -1687,7 +1696,7 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x11last_error_reason\x18\x0f \x01(\tR\x0flastErrorReason\x12B\n" +
 	"\x0flast_error_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12)\n" +
 	"\x10dropped_messages\x18\x11 \x01(\x03R\x0fdroppedMessages\x12\x16\n" +
-	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\x89\r\n" +
+	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xa6\r\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1725,7 +1734,8 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\telections\x18\x1b \x01(\x03R\telections\x12!\n" +
 	"\fpush_retries\x18\x1c \x01(\x03R\vpushRetries\x12!\n" +
 	"\fwindow_start\x18\x1d \x01(\x03R\vwindowStart\x12.\n" +
-	"\x13disk_full_transfers\x18\x1e \x01(\x03R\x11diskFullTransfers\x12 \n" +
+	"\x13disk_full_transfers\x18\x1e \x01(\x03R\x11diskFullTransfers\x12\x1b\n" +
+	"\tdisk_full\x18( \x01(\bR\bdiskFull\x12 \n" +
 	"\vcontradicts\x18\x1f \x03(\tR\vcontradicts\x12\x14\n" +
 	"\x05floor\x18  \x01(\x03R\x05floor\x12<\n" +
 	"\n" +

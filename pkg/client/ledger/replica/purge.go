@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -17,6 +18,8 @@ const (
 	purgeTimeout = 5 * time.Second
 	// roomInterval is the least time between two attempts to make room in a full ledger.
 	roomInterval = 250 * time.Millisecond
+	// stallTime is how long an append may take before the replica asks whether a member's disk is full.
+	stallTime = time.Second
 )
 
 var errNothingToPurge = errdefs.New(errdefs.ResourceExhausted, "NOTHING_TO_PURGE",
@@ -39,26 +42,42 @@ func (r *Replica) purge(ctx context.Context, floor int64, history ledger.Positio
 
 // noteFailure takes the error of a call of the ledger, or nil.
 func (r *Replica) noteFailure(err error) {
-	if r.options.Purge && errors.Is(err, vfs.ErrNoSpace) {
-		r.full.ring()
+	if errors.Is(err, vfs.ErrNoSpace) {
+		r.refusedAsFull.Store(true)
+		r.needsRoom.ring()
 	}
+}
+
+// hasFullMember asks the members. A leader with room refuses nothing, but commits nothing if its followers have none.
+func (r *Replica) hasFullMember(ctx context.Context) bool {
+	return slices.ContainsFunc(r.client.Addresses(), func(address string) bool {
+		ctx, cancel := context.WithTimeout(ctx, stallTime)
+		defer cancel()
+		member, err := r.client.Admin(address)
+		if err != nil {
+			return false
+		}
+		status, err := member.Status(ctx)
+		return err == nil && status.GetDiskFull()
+	})
 }
 
 // makeRoom purges a full ledger up to its newest complete snapshot, until ctx ends. A regular purge cannot help then,
 // because it needs room for a new snapshot first.
 func (r *Replica) makeRoom(ctx context.Context) {
 	var warnedAt time.Time
-	for r.full.wait(ctx) {
+	for r.options.Purge && r.needsRoom.wait(ctx) {
+		if !r.refusedAsFull.Load() && !r.hasFullMember(ctx) {
+			backoff.Sleep(ctx, stallTime)
+			continue
+		}
 		err := r.purgeToNewest(ctx)
 		if err != nil && ctx.Err() == nil && time.Since(warnedAt) > warningInterval {
 			warnedAt = time.Now()
 			r.options.Logger.Error("the ledger is full, and the replica cannot purge it", slog.Any("error", err))
 		}
 		backoff.Sleep(ctx, roomInterval)
-		select {
-		case <-r.full: // That failure may be from before the purge.
-		default:
-		}
+		r.refusedAsFull.Store(false) // Such a refusal may be from before the purge.
 	}
 }
 
@@ -67,11 +86,11 @@ func (r *Replica) purgeToNewest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	newest, index, err := r.findEnd(ctx, bounds.GetFirstIndex(), bounds.GetCommittedIndex())
+	newest, index, err := r.findEnd(ctx, bounds.GetFirstIndex()+1, bounds.GetCommittedIndex(), objections{})
 	switch {
 	case err != nil:
 		return err
-	case index < 0 || newest.mark == bounds.GetFirstIndex():
+	case index < 0:
 		return errNothingToPurge
 	case r.agreement.differsAfter(newest.mark):
 		return ErrDiverged

@@ -12,11 +12,14 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // patienceWithoutDeadline is the time that admission grants to a caller without a deadline.
 const patienceWithoutDeadline = time.Minute
+
+var errNoTimeToRepeat = errors.New("too little time is left to append it again")
 
 // submission is one call of Submit. The queue's lock guards what changes.
 type submission struct {
@@ -157,11 +160,25 @@ func (q *queue) giveUp(s *submission, cause error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	reason := q.failure
-	if s.queued && reason == nil && errors.Is(cause, context.DeadlineExceeded) {
-		q.refused++
-		reason = ErrBusy
+	if s.queued && errors.Is(cause, context.DeadlineExceeded) {
+		reason = q.whyLate(s)
 	}
 	q.fail(s, explained(cause, reason))
+}
+
+// whyLate returns the reason why a queued call cannot be carried in time, and counts a refusal. ErrBusy promises that
+// the command is not stored, and ErrAppendUnknown that it may be, so each is only for such a call.
+func (q *queue) whyLate(s *submission) error {
+	switch {
+	case s.maybeStored:
+		return cmp.Or(q.failure, errNoTimeToRepeat)
+	case errors.Is(q.failure, ledger.ErrAppendUnknown):
+		return ErrBusy.WithMsg("the command was not stored, as the ledger has not confirmed earlier ones")
+	case q.failure != nil:
+		return q.failure
+	}
+	q.refused++
+	return ErrBusy
 }
 
 // settle hands the outcomes of an entry's commands to their callers. The entry's commands have taken so long.
@@ -218,8 +235,7 @@ func (q *queue) take(now time.Time, p packing) *flight {
 	overhead := batchHeaderSize + released*idSize
 	for s := q.first(); s != nil; s = q.first() {
 		if q.window.tooLate(now.Sub(s.came), s.remaining(now)) {
-			q.refused++
-			q.fail(s, cmp.Or(q.failure, error(ErrBusy)))
+			q.fail(s, q.whyLate(s))
 			continue
 		}
 		size := commandOverhead + len(s.body)
@@ -278,10 +294,13 @@ func (f *flight) packEach() {
 	}
 }
 
-// landed notes that a batch was stored, and that the replica has passed it.
-func (q *queue) landed(f *flight, now time.Time) {
+// landed notes that a batch was stored, and that the replica has passed its index. It fails if the batch was not there.
+func (q *queue) landed(f *flight, now time.Time) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if slices.ContainsFunc(f.submissions, func(s *submission) bool { return !s.left }) {
+		return errLost
+	}
 	q.window.leave(f.load)
 	q.window.noteRound(now.Sub(f.began), f.underWay)
 	q.failure, q.notBefore = nil, time.Time{}
@@ -295,6 +314,7 @@ func (q *queue) landed(f *flight, now time.Time) {
 	if q.length > 0 {
 		q.bell.ring()
 	}
+	return nil
 }
 
 // failed takes a batch back whose append has failed. Its calls are queued again if a retry can help.

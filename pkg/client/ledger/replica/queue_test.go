@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 var testPacking = packing{batches: true, largest: largestBatch, largestBody: 4 << 20}
@@ -130,5 +131,27 @@ func TestAFailedAppendNamesItsCauseAndSendsNoAbandonedCommand(t *testing.T) {
 	if err := s.outcome.err; !errors.Is(err, ledger.ErrNoLeader) || !errors.Is(err, context.DeadlineExceeded) ||
 		errors.Is(err, ledger.ErrAppendUnknown) || q.take(now, testPacking) != nil {
 		t.Error(err)
+	}
+}
+
+func TestOnlyACommandThatIsNotStoredIsRefusedAsBusy(t *testing.T) {
+	q, now := newQueue(), time.Now()
+	sent, other, unsent := newSubmission(1, now, time.Minute), newSubmission(1, now, time.Minute), newSubmission(1, now, 0)
+	q.window.each = time.Microsecond
+	q.add(other)
+	landing := q.take(now, testPacking)
+	q.add(sent)
+	q.failed(q.take(now, testPacking), now, ledger.ErrAppendUnknown, true)
+	q.add(unsent)
+	q.giveUp(unsent, context.DeadlineExceeded)
+	if err := unsent.outcome.err; !errors.Is(err, ErrBusy) || errors.Is(err, ledger.ErrAppendUnknown) {
+		t.Errorf("a command that was never sent ends with %v", err)
+	}
+	testkit.WantError(t, q.landed(landing, now), errLost) // Its command has not been applied.
+	q.settle([]command{other.command}, []outcome{{}}, time.Microsecond)
+	testkit.Must(t, q.landed(landing, now))
+	q.giveUp(sent, context.DeadlineExceeded)
+	if err := sent.outcome.err; errors.Is(err, ErrBusy) || !errors.Is(err, ledger.ErrAppendUnknown) {
+		t.Errorf("a command that may be stored ends with %v", err)
 	}
 }

@@ -61,15 +61,16 @@ type Replica struct {
 	format       atomic.Int32 // It is the record's logFormat.
 	restoring    atomic.Bool  // Run holds access, because the machine has no complete state.
 
-	queue        *queue
-	questions    questions
-	ownSnapshots markWaiters
-	schedule     schedule
-	agreement    agreement
-	progress     progress
-	full         bell                // It rings when the ledger reports a full disk.
-	saving       *semaphore.Weighted // It is held while a snapshot's file is written and made durable.
-	background   sync.WaitGroup
+	queue         *queue
+	questions     questions
+	ownSnapshots  markWaiters
+	schedule      schedule
+	agreement     agreement
+	progress      progress
+	needsRoom     bell                // It rings when the ledger's disks may be full.
+	refusedAsFull atomic.Bool         // The ledger has said that they are.
+	saving        *semaphore.Weighted // It is held while a snapshot's file is written and made durable.
+	background    sync.WaitGroup
 
 	// access lets Read in while Run does not change the machine or the position. Unlike a mutex, it obeys a deadline.
 	access   *semaphore.Weighted
@@ -108,7 +109,7 @@ func New(c *ledger.Client, m Machine, o Options) (*Replica, error) {
 		folder: folder{fs: vfs.OS(), dir: o.Dir, limit: o.MaxSnapshotSize}, next: watermark.New(-1),
 		queue: newQueue(), questions: questions{bell: newBell(), committed: -1},
 		schedule: schedule{least: o.SnapshotAfter, due: o.SnapshotAfter}, agreement: agreement{patience: objectionTime},
-		progress: progress{currentAt: time.Now()}, full: newBell(), saving: semaphore.NewWeighted(1),
+		progress: progress{currentAt: time.Now()}, needsRoom: newBell(), saving: semaphore.NewWeighted(1),
 		access: semaphore.NewWeighted(exclusive), machine: m, record: newRecord(formatLimits),
 	}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"slices"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -19,7 +20,7 @@ const (
 	pageEntries = 4096
 )
 
-// A search needs only the ends, and a download only the parts.
+// A search needs only the ends and the checksums, and a download only the parts.
 var (
 	allButEnds  = []int32{commandChannel, batchChannel, partChannel}
 	allButParts = []int32{commandChannel, batchChannel}
@@ -111,8 +112,8 @@ func (r *Replica) loadFromLog(ctx context.Context) error {
 		r.next.Advance(0)
 	}
 	first := max(early.GetFirstIndex(), r.position.Next)
-	for last := late.GetCommittedIndex(); ; {
-		e, index, err := r.findEnd(ctx, first, last)
+	for last, seen := late.GetCommittedIndex(), (objections{}); ; {
+		e, index, err := r.findEnd(ctx, first, last, seen)
 		switch {
 		case err != nil:
 			return err
@@ -187,22 +188,36 @@ func (r *Replica) readRange(ctx context.Context, from, last int64, omitted []int
 	return nil
 }
 
-// findEnd searches the log backwards from last, for the end of a snapshot whose mark is not before first. The index of
-// that entry is -1 if there is none.
-func (r *Replica) findEnd(ctx context.Context, first, last int64) (newest end, index int64, err error) {
-	index = -1
-	for span := int64(64); last >= first && index < 0 && err == nil; span = min(4*span, pageEntries) {
+// objections has the index of each mark's last checksum. The publisher's own checksum comes before the snapshot's end,
+// so one behind the end is from a replica that differs.
+type objections map[int64]int64
+
+// findEnd searches the log backwards from last, for the end of a snapshot whose mark is not before first, and to which
+// no replica has objected. The index of that entry is -1 if there is none.
+func (r *Replica) findEnd(ctx context.Context, first, last int64, seen objections) (end, int64, error) {
+	for span := int64(64); last >= first; span = min(4*span, pageEntries) {
 		from := max(first, last-span+1)
-		err = r.readRange(ctx, from, last, allButEnds, func(entry *ledger.Entry) error {
-			if e, ok := decodeEnd(entry.GetBody()); ok && entry.GetChannel() == endChannel &&
-				e.mark >= first && e.mark < entry.GetIndex() {
-				newest, index = e, entry.GetIndex()
+		var ends []*ledger.Entry
+		err := r.readRange(ctx, from, last, allButEnds, func(entry *ledger.Entry) error {
+			if c, ok := decodeChecksum(entry.GetBody()); ok && entry.GetChannel() == checksumChannel {
+				seen[c.mark] = max(seen[c.mark], entry.GetIndex())
+			} else if entry.GetChannel() == endChannel {
+				ends = append(ends, entry)
 			}
 			return nil
 		})
+		if err != nil {
+			return end{}, -1, err
+		}
+		for _, entry := range slices.Backward(ends) {
+			index := entry.GetIndex()
+			if e, ok := decodeEnd(entry.GetBody()); ok && e.mark >= first && e.mark < index && seen[e.mark] < index {
+				return e, index, nil
+			}
+		}
 		last = from - 1
 	}
-	return newest, index, err
+	return end{}, -1, nil
 }
 
 // download copies the snapshot that ends at the given index into a file.
@@ -254,7 +269,7 @@ func (r *Replica) copyParts(ctx context.Context, w *bufio.Writer, e end, index i
 	})
 	switch {
 	case writeErr != nil:
-		return nil
+		return nil //nolint:nilerr // Flush returns it.
 	case err == nil && (content.size != e.size || content.sum != e.sum):
 		return errDamaged.With("mark", e.mark).With("end", index)
 	}

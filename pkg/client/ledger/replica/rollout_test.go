@@ -63,6 +63,18 @@ func TestADifferenceIsReportedBeforeAnyPurge(t *testing.T) {
 	testkit.Eventually(t, "agreement", func() bool { return right.Snapshot(t.Context()) == nil && !right.Status().Diverged })
 }
 
+func TestANewReplicaAvoidsASnapshotWithALateObjection(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	wrong := start(t, client, Options{}, func(r *testReplica) { r.counter.skipsNew = true })
+	wrong.add(1)
+	wrong.submitNew()
+	testkit.Must(t, wrong.Snapshot(t.Context()))
+	wrong.stop()
+	appendRaw(t, client, checksumChannel, checksum{mark: wrong.Status().Saved.Index, sum: wrong.record.sum + 1}.encode())
+	start(t, client, Options{}).state(2)
+}
+
 func TestASnapshotThatRestoreRefusesGivesWayToAnother(t *testing.T) {
 	t.Parallel()
 	for name, hasOlder := range map[string]bool{"an older snapshot": true, "the whole log": false} {

@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
@@ -61,7 +62,9 @@ func (r *Replica) overlap(call func()) {
 func (r *Replica) send(ctx context.Context) {
 	for r.queue.bell.wait(ctx) {
 		p, err := r.packing(ctx)
-		if err != nil { // The ledger refuses reads, which ends Run too.
+		if err != nil { // The callers get this error as the reason of their wait.
+			backoff.Sleep(ctx, probeInterval)
+			r.queue.bell.ring()
 			continue
 		}
 		r.queue.gather(ctx)
@@ -107,7 +110,9 @@ func (r *Replica) carry(ctx context.Context, f *flight) {
 		err = r.awaitEntry(ctx, last, generation)
 	}
 	if err == nil {
-		r.queue.landed(f, time.Now())
+		err = r.queue.landed(f, time.Now())
+	}
+	if err == nil {
 		return
 	}
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument {
@@ -119,6 +124,7 @@ func (r *Replica) carry(ctx context.Context, f *flight) {
 
 // appendFlight returns the index of the flight's last entry.
 func (r *Replica) appendFlight(ctx context.Context, f *flight) (int64, *ledger.Generation, error) {
+	defer time.AfterFunc(stallTime, r.needsRoom.ring).Stop()
 	to := r.appenders[f.channel]
 	if len(f.bodies) == 1 {
 		stored, err := to.Append(ctx, f.bodies[0])

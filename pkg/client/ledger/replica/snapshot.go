@@ -86,6 +86,9 @@ func (r *Replica) publish(ctx context.Context, saved savedSnapshot, floor int64)
 			return err
 		}
 	}
+	if r.agreement.differsAfter(floor) { // The parts would only make the log grow faster.
+		return ErrDiverged
+	}
 	asked, file := time.Now(), saved.file
 	if err := r.appendParts(ctx, saved.token, file); err != nil {
 		return err
