@@ -66,6 +66,7 @@ func (r *Replica) Submit(ctx context.Context, id string, command []byte) (result
 	if err := r.await(ctx, s.done); err != nil {
 		r.queue.giveUp(s, r.questions.explain(err))
 	}
+	r.queue.leave(s)
 	return s.outcome.forCaller()
 }
 

@@ -25,6 +25,8 @@ const (
 	fileMagic   = 0x52534D01
 	trailerSize = 52
 	bufferSize  = 256 << 10
+	// syncStep is how many bytes a steppedFile flushes at a time.
+	syncStep = 4 << 20
 )
 
 // trailer follows the content in a snapshot's file. A file without it is incomplete.
@@ -68,6 +70,17 @@ func (s *summing) Write(p []byte) (int, error) {
 	return s.to.Write(p)
 }
 
+// steppedFile flushes as it is written. One large flush at the end would hold up a ledger member on the same disk.
+type steppedFile struct{ vfs.File }
+
+func (f steppedFile) WriteAt(p []byte, offset int64) (int, error) {
+	n, err := f.File.WriteAt(p, offset)
+	if err == nil && offset/syncStep != (offset+int64(n))/syncStep {
+		err = f.Sync()
+	}
+	return n, err
+}
+
 // folder holds a replica's snapshots, which are named after their marks. The files are only a cache of the log.
 type folder struct {
 	fs    vfs.FS
@@ -105,13 +118,17 @@ func (d folder) marks() ([]int64, error) {
 	return marks, err
 }
 
-// write makes a file of what fill writes, which it always calls once. The file is durable only after keep.
-func (d folder) write(position ledger.Position, fill func(*bufio.Writer) error) (size int64, _ error) {
+// write makes a file of what fill writes, which it always calls once. The file is durable only after keep. If
+// commands wait for it, nothing is flushed before that.
+func (d folder) write(position ledger.Position, commandsWait bool, fill func(*bufio.Writer) error) (int64, error) {
 	path := d.path(position.Next - 1)
 	file, err := d.fs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, vfs.PrivateFileMode)
 	if err != nil {
 		_ = fill(bufio.NewWriter(&summing{limit: -1})) // This writer refuses everything.
 		return 0, err
+	}
+	if !commandsWait {
+		file = steppedFile{file}
 	}
 	content := &summing{to: io.NewOffsetWriter(file, 0), limit: d.limit}
 	buffer := bufio.NewWriterSize(content, bufferSize)

@@ -29,7 +29,7 @@ func exampleFile(t testing.TB) (folder, commandID) {
 	applied := newRecord(formatLimits)
 	applied.add(appliedCommand{id: id, index: 6, result: []byte("r")})
 	d := folder{fs: memfs.New(), dir: "/", limit: 1 << 20}
-	_, err := d.write(ledger.Position{Next: 8, GroupID: 9}, func(w *bufio.Writer) error {
+	_, err := d.write(ledger.Position{Next: 8, GroupID: 9}, false, func(w *bufio.Writer) error {
 		applied.freeze()(w)
 		return w.WriteByte('s')
 	})

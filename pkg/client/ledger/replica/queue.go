@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -37,6 +38,7 @@ type submission struct {
 	maybeStored bool // An earlier append may have come through.
 	left        bool // The caller has its outcome, or has given up.
 	gaveUp      bool
+	answered    bool // It counts in the queue's leaving.
 }
 
 func (s *submission) remaining(now time.Time) time.Duration {
@@ -69,6 +71,9 @@ type packing struct {
 // queue holds the calls of Submit from their start to their outcome. It refuses those that it cannot carry in time.
 type queue struct {
 	bell bell // It rings when take may have something to return.
+	// leaving counts the calls that have their results, but have yet to return. allLeft rings when it falls to 0.
+	leaving atomic.Int64
+	allLeft bell
 
 	mu       sync.Mutex
 	byID     map[commandID]*submission // Calls with the same id are chained by twin.
@@ -85,7 +90,7 @@ type queue struct {
 
 func newQueue() *queue {
 	return &queue{
-		bell: newBell(), byID: map[commandID]*submission{}, window: window{bytes: leastWindow},
+		bell: newBell(), allLeft: newBell(), byID: map[commandID]*submission{}, window: window{bytes: leastWindow},
 		pauses: backoff.Backoff{Min: 20 * time.Millisecond, Max: 250 * time.Millisecond},
 	}
 }
@@ -195,7 +200,16 @@ func (q *queue) settle(commands []command, outcomes []outcome, took time.Duratio
 
 func (q *queue) endAll(id commandID, o outcome) {
 	for s := q.byID[id]; s != nil; s = q.byID[id] {
+		s.answered = true
+		q.leaving.Add(1)
 		q.end(s, o)
+	}
+}
+
+// leave notes that a call which has ended returns to its caller.
+func (q *queue) leave(s *submission) {
+	if s.answered && q.leaving.Add(-1) == 0 {
+		q.allLeft.ring()
 	}
 }
 
@@ -211,6 +225,7 @@ func (q *queue) settleFrom(r *record) {
 }
 
 // gather waits for the end of a pause after a failure. It then lets the callers that are ready to run add their commands.
+// Those that were just answered are among them, or busy callers would take turns in two batches of half the size.
 func (q *queue) gather(ctx context.Context) {
 	for before := -1; ; runtime.Gosched() {
 		q.mu.Lock()
@@ -221,6 +236,11 @@ func (q *queue) gather(ctx context.Context) {
 		}
 		if pause > 0 || length <= before || length >= largestBatch.commands {
 			return
+		}
+		for before < 0 && q.leaving.Load() > 0 {
+			if !q.allLeft.wait(ctx) {
+				return
+			}
 		}
 		before = length
 	}

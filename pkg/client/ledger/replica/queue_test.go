@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -154,4 +155,27 @@ func TestOnlyACommandThatIsNotStoredIsRefusedAsBusy(t *testing.T) {
 	if err := sent.outcome.err; errors.Is(err, ErrBusy) || !errors.Is(err, ledger.ErrAppendUnknown) {
 		t.Errorf("a command that may be stored ends with %v", err)
 	}
+}
+
+func TestABatchWaitsForTheCallersThatWereJustAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, now := newQueue(), time.Now()
+		q.window.each = time.Microsecond
+		answered := newSubmission(1, now, time.Minute)
+		q.add(answered)
+		q.take(now, testPacking)
+		q.add(newSubmission(1, now, time.Minute))
+		q.settle([]command{answered.command}, []outcome{{}}, time.Microsecond)
+		var next *flight
+		go func() {
+			q.gather(t.Context())
+			next = q.take(now, testPacking)
+		}()
+		synctest.Wait()
+		q.add(newSubmission(1, now, time.Minute))
+		q.leave(answered)
+		if synctest.Wait(); next == nil || next.load.commands != 2 {
+			t.Errorf("the next batch is %+v", next)
+		}
+	})
 }

@@ -240,7 +240,7 @@ func (r *Replica) download(ctx context.Context, e end, index int64) (*snapshotFi
 	r.options.Logger.Info("the replica copies a snapshot from the ledger",
 		slog.Int64("index", e.mark), slog.Int64("bytes", e.size))
 	var readErr error
-	_, err = r.folder.write(position, func(w *bufio.Writer) error {
+	_, err = r.folder.write(position, false, func(w *bufio.Writer) error {
 		readErr = r.copyParts(ctx, w, e, index)
 		return readErr
 	})

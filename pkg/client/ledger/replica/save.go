@@ -63,7 +63,8 @@ func (r *Replica) noteChecksum(mark int64) *checksum {
 // save writes a snapshot's file, and reports whether that has worked. The caller holds saving.
 func (r *Replica) save(t token, state frozenState, pause func() time.Duration) bool {
 	index := state.position.Next - 1
-	size, err := r.folder.write(state.position, func(w *bufio.Writer) error {
+	_, beside := r.machine.(FreezingMachine)
+	size, err := r.folder.write(state.position, !beside, func(w *bufio.Writer) error {
 		state.record(w)
 		return state.machine(w)
 	})
