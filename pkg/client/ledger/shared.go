@@ -15,7 +15,7 @@ import (
 )
 
 // largestShared bounds an entry that shares a stream: a larger one keeps others waiting and gains little.
-const largestShared = 64 << 10
+const largestShared = 32 << 10
 
 type appendLane = share.Lane[[]byte, *Result]
 
