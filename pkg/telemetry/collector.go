@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"time"
 
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
@@ -34,6 +35,14 @@ type collector struct {
 	mu       sync.Mutex
 	failing  map[string]bool // by signal
 	refusing map[string]bool // the collector runs, but has no service for the signal
+	remarked map[remark]time.Time
+}
+
+func newCollector(c *Config, log *slog.Logger, dropped func() int64) *collector {
+	return &collector{
+		config: c, log: log, dropped: dropped,
+		failing: map[string]bool{}, refusing: map[string]bool{}, remarked: map[remark]time.Time{},
+	}
 }
 
 // cannotStart reports an exporter that has refused its settings. The process runs without it.
@@ -61,6 +70,10 @@ func (c *collector) settle(signal string, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if partial, ok := partialSuccessOf(err); ok {
+		c.logPartialSuccess(signal, where, partial)
+		err = nil // The collector works.
+	}
 	refused := status.Code(err) == codes.Unimplemented
 	if refused && !c.refusing[signal] {
 		c.log.Warn("the collector does not take this signal", slog.String("endpoint", where),

@@ -17,6 +17,8 @@ import (
 type histogramProvider struct {
 	*sdkmetric.MeterProvider
 
+	leavesAllToSDK bool // see needsSDKHistograms
+
 	mu     sync.Mutex
 	scopes map[instrumentation.Scope]map[histogramID]*histogram
 }
@@ -24,7 +26,9 @@ type histogramProvider struct {
 type histogramID struct{ name, unit, description string }
 
 func newHistogramProvider() *histogramProvider {
-	return &histogramProvider{scopes: map[instrumentation.Scope]map[histogramID]*histogram{}}
+	return &histogramProvider{
+		leavesAllToSDK: needsSDKHistograms(), scopes: map[instrumentation.Scope]map[histogramID]*histogram{},
+	}
 }
 
 // needsSDKHistograms reports whether the environment has a setting that only the SDK's histograms follow.
@@ -89,14 +93,15 @@ func (m histogramMeter) Float64Histogram(
 ) (metric.Float64Histogram, error) {
 	c := metric.NewFloat64HistogramConfig(options...)
 	bounds := c.ExplicitBucketBoundaries()
-	if h, err := m.Meter.Float64Histogram(name, options...); err != nil || len(bounds) == 0 {
+	h, err := m.Meter.Float64Histogram(name, options...)
+	if err != nil || len(bounds) == 0 || m.provider.leavesAllToSDK {
 		return h, err
 	}
 	return m.provider.histogram(m.scope, histogramID{name, c.Unit(), c.Description()}, bounds), nil
 }
 
 // RegisterCallback implements metric.Meter. It reports the errors of the callback by itself, because a reader that sees
-// one does not call Produce, and so would lose all histograms.
+// one does not call Produce, and pushes no metric at all.
 func (m histogramMeter) RegisterCallback(f metric.Callback, of ...metric.Observable) (metric.Registration, error) {
 	return m.Meter.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
 		if err := f(ctx, o); err != nil {

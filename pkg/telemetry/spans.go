@@ -99,9 +99,7 @@ func (g *spanGate) settle(n int64, err error) {
 	ended := g.ended
 	if !ended {
 		g.pending.Add(-n)
-		if err != nil {
-			g.failed.Add(n)
-		}
+		g.failed.Add(lostOf(n, err))
 	}
 	g.mu.Unlock()
 	if !ended {

@@ -96,7 +96,7 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 	res := resource.NewSchemaless(cleanAttributes(append(sdk.Attributes(), attributes...))...)
 	c.reportVariables(t.log)
 	if c.Traced() || c.exporterOf(signalMetrics) != None {
-		t.to = &collector{config: &c, log: t.log, dropped: t.DroppedSpans, failing: map[string]bool{}, refusing: map[string]bool{}}
+		t.to = newCollector(&c, t.log, t.DroppedSpans)
 	}
 	t.openTraces(ctx, &c, service, res)
 	if err := t.openMetrics(ctx, &c, res); err != nil {
@@ -185,9 +185,6 @@ func (t *Telemetry) openMetrics(ctx context.Context, c *Config, res *resource.Re
 	t.meters = sdkmetric.NewMeterProvider(opts...)
 	histograms.MeterProvider = t.meters
 	t.MeterProvider = histograms
-	if needsSDKHistograms() {
-		t.MeterProvider = t.meters
-	}
 	return t.countDrops()
 }
 
