@@ -7,6 +7,7 @@ from typing import Any
 
 import grpc
 from api import API, equal, eventually, pages, refused
+from events import after_failover, after_switches, old_events
 from tandem.admin.v1 import cluster_status_pb2, message_pb2
 
 BOTH = ["broker-a", "broker-b"]
@@ -187,6 +188,7 @@ def failover(api: API) -> None:
     eventually(lambda: lag(api, topic="orders"), [10])
     eventually(lambda: [n.resent for n in api.CountDeadLetters().counts], [2, 2])
     equal(len(pages(api.FindMessages, "messages", topic="orders")), 10)
+    after_failover(api, master, status.brokers[0])
 
 
 def partial_failure(api: API) -> None:
@@ -211,11 +213,12 @@ def main(address: str, ca_file: str, secret: str, standby: str) -> None:
     with grpc.secure_channel(address, grpc.ssl_channel_credentials(Path(ca_file).read_bytes())) as channel:
         api = API(channel, "admin", secret)
         steps = [layout, topics, consumer_groups, messages, dead_letters, offsets, accounts, retirement, roles]
-        for step in [*steps, failover, partial_failure]:
+        for step in [*steps, old_events, failover, partial_failure]:
             began = time.monotonic()
             step(api)
             print(f"{step.__name__}: {time.monotonic() - began:.1f} s", file=sys.stderr)
         sites(api, standby)
+        after_switches(api, standby)
     left = api.methods.keys() - api.succeeded
     assert not left, f"these methods were not called: {sorted(left)}"
     print(f"all {len(api.methods)} methods work", file=sys.stderr)

@@ -86,6 +86,7 @@ func start(t *testing.T, bin string, form cluster.Form) *site {
 		n.Set(cluster.Proxy, "storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
 	}
 	s.addStandby(s.groups[1])
+	saveOldElections(t, s.groups[0].Nodes[0].Dir)
 	for _, g := range s.groups {
 		testkit.Must(t, errors.Join(g.Heal(), g.Connect(t.Context(), time.Minute)))
 	}

@@ -134,6 +134,7 @@ func TestConsole(t *testing.T) {
 		{"marks", s.marks},
 		{"resend", s.resend},
 		{"killed master", s.failover},
+		{"events", s.events},
 		{"nodes down", s.down},
 	} {
 		if !t.Run(scene.name, func(t *testing.T) { scene.play(t, tab.in(t)) }) {
@@ -314,7 +315,7 @@ func (s *shop) failover(t *testing.T, b *browser) {
 	b.shoot("master-killed")
 	follows("the next master", `document.querySelector('[data-figure="broker-a"] [data-role="master"]')`,
 		func(status string) bool { return strings.Contains(status, "SYNC_MASTER, writable") })
-	b.shows("#changes", fmt.Sprintf("broker-a node %d is down", victim.ID), "is master in epoch")
+	b.awaitText("#latest", "was elected because the master "+victim.Addr)
 	b.awaitText(`[data-figure="broker-a"]`, "in sync\nlag")
 	b.shows("#problems .bad .headline", "is down. Sends work. A second failure would stop them.")
 	b.await("one problem", `document.querySelectorAll("#problems .item.bad").length === 1`)

@@ -114,6 +114,7 @@ func table() map[string]string {
 		"services/storage/internal/failover/mastership":        "services/internal/process/loglevel services/internal/epochs failover/epoch vfs watermark failover/statefile replication backoff failover/clonecheck",
 		"services/storage/internal/metadata/configlink":        "services/internal/process/loglevel services/internal/epochs failover/epoch metadata/topics gen backoff metadata/protofile vfs services/internal/metadata/tableversion",
 		"services/storage/internal/metadata/protofile":         "durable vfs",
+		"services/storage/internal/failover/events":            "failover/mastership replication gen backoff durable vfs",
 		"services/storage/internal/failover/statefile":         "failover/epoch durable vfs services/internal/epochs",
 		"services/storage/internal/failover/witness":           "failover/epoch durable vfs identity failover/statefile failover/clonecheck services/internal/epochs",
 		"services/storage/internal/failover/clonecheck":        "failover/epoch",

@@ -41,6 +41,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	adminv1.RegisterConsumerGroupServiceServer(to, consumerGroupService{Server: s})
 	adminv1.RegisterTopicServiceServer(to, topicService{Server: s})
 	adminv1.RegisterClusterServiceServer(to, clusterService{Server: s, noticeTurn: make(chan struct{}, 1)})
+	adminv1.RegisterEventServiceServer(to, eventService{Server: s})
 	adminv1.RegisterMessageServiceServer(to, messageService{Server: s})
 	adminv1.RegisterOffsetServiceServer(to, offsetService{Server: s})
 }

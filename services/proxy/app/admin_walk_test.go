@@ -28,6 +28,7 @@ var plausibleRequests = map[string]string{
 	"Promote": `broker:"east" node_id:1`, "Demote": `broker:"east" node_id:0`,
 	"ChangeSite":   `broker:"east" address:"STORAGE" action:1`,
 	"RetireBroker": `broker:"east" force:true`, "ReinstateBroker": `broker:"east"`,
+	"ListEvents": "",
 
 	"CreateTopic": `topic{name:"$-new"}`, "GetTopic": `name:"$"`, "ListTopics": `prefix:"p"`, "GetTopicSize": `name:"$"`,
 	"UpdateTopic": `topic{name:"$" read_queues:9} update_mask{paths:"read_queues"}`, "DeleteTopic": `name:"$"`,

@@ -64,6 +64,7 @@ type app struct {
 	slaveTracer *slavetrace.Tracer // nil: no spans are exported
 	slaveLogs   slaveLogs
 	stalls      stalls
+	history     history
 
 	statusWarning rate.Sometimes // The status is read many times a second.
 
@@ -132,7 +133,7 @@ func (a *app) build() ([]service.Actor, error) {
 	for _, open := range []func() error{
 		a.openGuard, a.openCertificates,
 		a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openDialer, a.openTopics, a.openRepeats,
-		a.openConfigLink, a.openRole, a.openDelivery,
+		a.openConfigLink, a.openHistory, a.openRole, a.openDelivery,
 		a.openArchivedRange, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
@@ -371,7 +372,7 @@ func (a *app) openRole() error {
 		AlwaysNewEpoch: c.Archive.URL != "",
 		Log:            a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 		Tracer: a.tracer("role"), Retention: retained{a},
-		DiskNearlyFull: a.logIsNearlyFull,
+		DiskNearlyFull: a.logIsNearlyFull, History: a.history.journal,
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.dedup, a.queues},
 		links{a.master, a}, a.slave, a.peers)
 	if err != nil {
@@ -461,6 +462,7 @@ func (a *app) registerServices(lanes *lane.Server) error {
 		&rpc.Replication{
 			Handler: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange,
 		})
+	a.registerEvents()
 	storagev1.RegisterWitnessServiceServer(a.server,
 		&rpc.Witness{Keeper: a.witness, Certificates: a.certs.ExpiringCerts})
 	return nil

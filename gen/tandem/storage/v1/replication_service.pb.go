@@ -1231,8 +1231,10 @@ type TakeOverRequest struct {
 	// Node id of the caller (brokerId).
 	NodeId int64 `protobuf:"varint,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// The caller's epoch: it must be the one that the slave follows.
-	Epoch         int64  `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Id            uint64 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`
+	Epoch int64  `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Id    uint64 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`
+	// Why the caller hands over, for the event.
+	Cause         string `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1300,6 +1302,13 @@ func (x *TakeOverRequest) GetId() uint64 {
 		return x.Id
 	}
 	return 0
+}
+
+func (x *TakeOverRequest) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
 }
 
 type TakeOverResponse struct {
@@ -2275,14 +2284,15 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0etables_changes\x18\v \x01(\x03R\rtablesChanges\x12\x14\n" +
 	"\x05alone\x18\f \x01(\bR\x05alone\x126\n" +
 	"\tsave_time\x18\x1e \x01(\v2\x19.google.protobuf.DurationR\bsaveTime\x12#\n" +
-	"\rtables_behind\x18\x14 \x01(\bR\ftablesBehind\"\x8b\x01\n" +
+	"\rtables_behind\x18\x14 \x01(\bR\ftablesBehind\"\xa1\x01\n" +
 	"\x0fTakeOverRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
 	"brokerName\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\x03R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x0e\n" +
-	"\x02id\x18\x05 \x01(\x06R\x02id\"(\n" +
+	"\x02id\x18\x05 \x01(\x06R\x02id\x12\x14\n" +
+	"\x05cause\x18\x06 \x01(\tR\x05cause\"(\n" +
 	"\x10TakeOverResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\x8f\x05\n" +
 	"\rFollowRequest\x12\x18\n" +

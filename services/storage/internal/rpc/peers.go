@@ -138,6 +138,7 @@ func (p *Peers) TakeOver(ctx context.Context, addr string, r epoch.DrainRequest)
 	}
 	resp, err := c.TakeOver(ctx, &storagev1.TakeOverRequest{
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Epoch: r.Epoch.Number, Id: r.Epoch.ID,
+		Cause: r.Cause,
 	})
 	return resp.GetEpoch(), err
 }

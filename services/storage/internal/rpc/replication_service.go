@@ -122,7 +122,7 @@ func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStrea
 func (s *Replication) TakeOver(ctx context.Context, r *storagev1.TakeOverRequest) (*storagev1.TakeOverResponse, error) {
 	number, err := s.Handler.OnTakeOver(ctx, epoch.DrainRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
-		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()},
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, Cause: r.GetCause(),
 	})
 	if err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (f *dlqFlags) register(cmd *cobra.Command) {
 	fs.StringVarP(&f.group, "group", "g", "", "consumer group")
 	fs.StringArrayVar(&f.ids, "id", nil, "`id` of a dead letter; repeat the flag, or give the ids as arguments")
 	fs.BoolVar(&f.all, "all", false, "select all dead letters of the consumer group")
-	f.timeFlags.register(cmd, "dead letters")
+	f.timeFlags.register(cmd, "dead letters stored")
 }
 
 func (f *dlqFlags) registerWaiting(cmd *cobra.Command) {

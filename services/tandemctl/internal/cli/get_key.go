@@ -22,16 +22,16 @@ func (k *keyFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&k.key, "key", "", "find the messages of the topic that have this `key`, newest first")
 	fs.StringVar(&k.id, "id", "",
 		"find the message with this `id`, in any topic, and show its state in each consumer group")
-	k.timeFlags.register(cmd, "messages")
+	k.timeFlags.register(cmd, "messages stored")
 }
 
 // timeFlags bound a search.
 type timeFlags struct{ since, until string }
 
 func (t *timeFlags) register(cmd *cobra.Command, of string) {
-	cmd.Flags().StringVar(&t.since, "since", "", "only "+of+" stored at or after this `time`, "+
+	cmd.Flags().StringVar(&t.since, "since", "", "only "+of+" at or after this `time`, "+
 		"such as 2026-01-31T12:00:00Z or 2h (ago)")
-	cmd.Flags().StringVar(&t.until, "until", "", "only "+of+" stored up to this `time`, written as for --since")
+	cmd.Flags().StringVar(&t.until, "until", "", "only "+of+" up to this `time`, written as for --since")
 }
 
 // bounds returns the zero time for a flag that is not given.

@@ -157,6 +157,7 @@ var linesWithoutNodes = []struct {
 	{"standby unfence $NODE --yes", exitFailed, "knows of no standby"},
 	{"demote $NODE --yes", exitOK, "is a slave now"},
 	{"promote $NODE --yes", exitOK, "is the master"},
+	{"events --since 1h --kind start", exitOK, "became the master"},
 }
 
 var linesThatNeedNodes = []string{

@@ -132,7 +132,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.configCommand())
 	group("Access control", a.accountCommand(), a.rightsCommand())
 	group("Nodes and failover", a.promoteCommand(), a.demoteCommand(), a.rollbackCommand(), a.standbyCommand(),
-		a.retireCommand())
+		a.retireCommand(), a.eventsCommand())
 	group("Backups", a.backupCommand(), a.archiveCommand(), a.restoreCommand())
 	group("The commit log", a.verifyCommand(), a.scrubCommand(), a.repairCommand(), a.flushCommand(), a.rangeCommand())
 	const other = "Other commands"

@@ -1,5 +1,5 @@
 // Package console is the web page of `tandemctl console`: a live picture of replication, topics and consumer groups
-// with plots and settings, message search, delayed messages, dead letters, and traces.
+// with plots and settings, message search, delayed messages, dead letters, events, and traces.
 //
 // It shows what package admin returns, and diagnoses nothing by itself. The server renders every page from embedded
 // templates; a small script fetches the page again and applies the differences.
@@ -12,5 +12,5 @@
 // An action is a form, a question and a report. The console offers it only where its operator has given the Permit, and
 // makes the change only with the ticket of the question, once.
 //
-// What this package does not do: it stores nothing. Plots, changes and sessions end with the process.
+// What this package does not do: it stores nothing. Plots and sessions end with the process.
 package console

@@ -63,27 +63,10 @@ func TestPicture(t *testing.T) {
 	}
 }
 
-func TestAFailoverIsListed(t *testing.T) {
+func TestALostMasterStaysTheRoot(t *testing.T) {
 	r := new(replication).next(group(1, "master", "n0", "n0")).next(group(1, "down", "n0", "n0"))
 	if got := outline(r.Figures[0].Root); got != "n0:down(xn1:slave xn2:slave)" {
 		t.Errorf("without a master: %s", got)
-	}
-	r = r.next(group(2, "down", "master", "n1")).next(group(2, "n1", "master", "n1")).next(group(2, "n1", "master", "n1"))
-	var got []string
-	for _, c := range slices.Backward(r.Changes) {
-		got = append(got, c.Text)
-	}
-	if want := []string{
-		"g node 0 is down", "g node 1 has lost its link", "g node 2 has lost its link",
-		"g node 1 is master in epoch 2", "g node 2 has a link again", "g node 0 is back",
-	}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	for range keptChanges {
-		r = r.next(group(2, "down", "master", "n1")).next(group(2, "n1", "master", "n1"))
-	}
-	if len(r.Changes) != keptChanges {
-		t.Errorf("%d changes are kept", len(r.Changes))
 	}
 }
 

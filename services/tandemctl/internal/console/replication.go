@@ -11,26 +11,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// keptChanges is the length of the list of recent changes.
-const keptChanges = 12
-
 // replication is the first page as of one status. It is not changed once it is made.
 type replication struct {
-	Name      string
-	At, Since time.Time
-	Verdict   chip
-	Figures   []*figure
-	Problems  []notice
-	Changes   []change // the newest first
-	proxies   *figure
-	brokers   []admin.BrokerStatus
-}
-
-// change is a difference between two pictures.
-type change struct {
-	chip
-
-	At time.Time
+	Name     string
+	At       time.Time
+	Verdict  chip
+	Figures  []*figure
+	Problems []notice
+	proxies  *figure
+	brokers  []admin.BrokerStatus
 }
 
 // Proxies returns the boxes of the proxies.
@@ -41,19 +30,15 @@ func (r *replication) Served() bool { return len(r.brokers) > 0 && r.Verdict.Ton
 
 // blank is a picture without nodes, which says why.
 func (r *replication) blank(verdict chip, problems ...notice) *replication {
-	now := time.Now()
 	return &replication{
-		Name: cmp.Or(r.Name, "Overview"), At: now, Since: cmp.Or(r.Since, now), Verdict: verdict, Problems: problems,
-		proxies: &figure{},
+		Name: cmp.Or(r.Name, "Overview"), At: time.Now(), Verdict: verdict, Problems: problems, proxies: &figure{},
 	}
 }
 
-// next draws a status, and notes what has changed since r.
+// next draws a status. Nodes that are down keep the names and the places that they have in r.
 func (r *replication) next(s *admin.Status) *replication {
 	n := r.blank(chip{"healthy", toneOK})
-	n.At, n.Changes, n.proxies = s.At, r.Changes, proxyFigure(s.Proxies)
-	n.brokers = s.Brokers
-	n.compare(r.proxies, n.proxies)
+	n.At, n.proxies, n.brokers = s.At, proxyFigure(s.Proxies), s.Brokers
 	last := func(name string) *figure {
 		if i := slices.IndexFunc(r.Figures, func(f *figure) bool { return f.Name == name }); i >= 0 {
 			return r.Figures[i]
@@ -68,9 +53,6 @@ func (r *replication) next(s *admin.Status) *replication {
 	}
 	if len(s.Ledger) > 0 {
 		n.Figures = append(n.Figures, ledgerFigure(s.Ledger, last("ledger"), s.At))
-	}
-	for _, f := range n.Figures {
-		n.compare(last(f.Name), f)
 	}
 	n.list(s)
 	return n
@@ -107,34 +89,6 @@ func (r *replication) where(p admin.Problem) string {
 	return strings.TrimSpace(p.Broker + " " + p.Address)
 }
 
-// compare notes the nodes whose role has changed, and the links that have broken or are back.
-func (r *replication) compare(before, after *figure) {
-	if before == nil {
-		return
-	}
-	for _, b := range after.boxes {
-		was, c := before.at(b.Addr), chip{Tone: b.Tone}
-		switch {
-		case was == nil:
-			continue
-		case b.period != "" && b.period != was.period:
-			c.Text = "is " + b.Role + " in " + b.period
-		case was.Role == roleDown && b.Role != roleDown:
-			c = chip{"is back", toneOK}
-		case was.Role != b.Role:
-			c.Text = "is " + b.Role
-		case b == after.Root || was == before.Root || b.Role == roleDown || b.Link.Broken == was.Link.Broken:
-			continue
-		case b.Link.Broken:
-			c = chip{"has lost its link", toneWarn}
-		default:
-			c = chip{"has a link again", toneOK}
-		}
-		c.Text = strings.TrimSpace(after.Name + " " + b.Name + " " + c.Text)
-		r.Changes = append([]change{{c, r.At}}, r.Changes[:min(len(r.Changes), keptChanges-1)]...)
-	}
-}
-
 // tile is a figure of the whole cluster, which leads to its list.
 type tile struct {
 	Name, Value, Href string
@@ -145,9 +99,10 @@ func replicationPage(_ *http.Request, v *view) (page, error) {
 	body := struct {
 		*replication
 
-		Tiles []tile
-		Marks *marks
-	}{replication: v.replication.Load(), Marks: v.marks.Load()}
+		Tiles  []tile
+		Marks  *marks
+		Events *eventList // nil until they were asked for
+	}{replication: v.replication.Load(), Marks: v.marks.Load(), Events: v.events.Load()}
 	if t := v.tables.Load(); t.sampled {
 		body.Tiles = []tile{
 			{"Messages in", short(t.in.Rate) + "/s", "/topics?sort=rate", spark(t.times, t.in.rates, toneLead)},

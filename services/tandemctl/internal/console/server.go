@@ -147,6 +147,7 @@ var tabs = []tab{
 	{"Messages", "/messages"},
 	{"Delayed", "/delayed"},
 	{"Dead letters", "/dead-letters"},
+	{"Events", "/events"},
 	{"Traces", "/traces"},
 	{"Nodes", "/nodes"},
 }
@@ -162,6 +163,7 @@ func (s *server) handler() http.Handler {
 	mux.Handle("GET /message", s.show("/messages", s.asking(askTime, messagePage)))
 	mux.Handle("GET /dead-letters", s.show("/dead-letters", s.asking(askTime, s.deadLettersPage)))
 	mux.Handle("GET /delayed", s.show("/delayed", waitingPage))
+	mux.Handle("GET /events", s.show("/events", s.asking(askTime, eventsPage)))
 	mux.Handle("GET /nodes", s.show("/nodes", nodesPage))
 	mux.Handle("GET /traces", s.show("/traces", s.withTraces(s.tracesPage)))
 	mux.Handle("GET /trace", s.show("/traces", s.withTraces(s.tracePage)))

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// The status is asked for this often while a page is looked at, and otherwise for the list of changes.
+	// The status is asked for this often while a page is looked at, and otherwise so that the next page is current.
 	statusWatched, statusIdle = 400 * time.Millisecond, time.Second
 	// pictureRefresh and listRefresh are the pauses after which the browser fetches a page again.
 	pictureRefresh, listRefresh = 400 * time.Millisecond, 2 * time.Second
@@ -41,7 +41,8 @@ type view struct {
 	replication atomic.Pointer[replication]
 	tables      atomic.Pointer[tables]
 	marks       atomic.Pointer[marks]
-	looked      atomic.Int64 // when a page was last asked for, Unix nanoseconds
+	events      atomic.Pointer[eventList] // the latest ones, or nil
+	looked      atomic.Int64              // when a page was last asked for, Unix nanoseconds
 	// staleTables and staleMarks have a token when an action has outdated them.
 	staleTables, staleMarks syncx.Wakeup
 	questions               questions
@@ -88,6 +89,7 @@ func (v *view) run(ctx context.Context, open Opener) {
 	all.Go(func() { v.watchStatus(ctx, c) })
 	all.Go(func() { v.watchTables(ctx, c) })
 	all.Go(func() { v.watchMarks(ctx, c) })
+	all.Go(func() { v.watchEvents(ctx, c) })
 	for backoff.Sleep(ctx, loginCheck) {
 		if _, err := v.identify(ctx, c); err != nil {
 			v.stop()

@@ -14,6 +14,8 @@ type DrainRequest struct {
 	NodeID              int64
 	// Epoch is the last epoch in the caller's history.
 	Epoch epochs.Key
+	// Cause is set by a master that asks a slave to take over. Only the history uses it.
+	Cause string
 }
 
 // DrainRefusal returns why a node does not hold its puts back for the caller, or "" if it is the writable master of the

@@ -104,7 +104,7 @@ func (m *Manager) handleActorMessage(in actorMessage) (err error) {
 			m.failChangeSpan(ErrHalfWay)
 		}
 	case *takeOverCall:
-		in.election, err = m.takeOver(in.masterEpoch, in.caller)
+		in.election, err = m.takeOver(in)
 	case siteCall:
 		err = m.sites.decideGeneration(in, m.putHold != nil)
 	case oldCopyFound:
@@ -176,10 +176,11 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 func (m *Manager) startTask(ctx context.Context) {
 	m.setUpstreamPath(nil)
 	el, master, begun := m.election, m.knownMaster.addr, m.writableFromOffset
+	change := m.takeChange()
 	run := func(ctx context.Context) { m.runSlave(ctx, master) }
 	switch {
 	case m.writable:
-		run = func(ctx context.Context) { m.runMaster(ctx, begun) }
+		run = func(ctx context.Context) { m.runMaster(ctx, begun, change) }
 	case m.State().site.Elsewhere && el == nil:
 	case m.lineage.Role.IsMaster():
 		run = m.runStartingMaster

@@ -89,7 +89,7 @@ func (m *Manager) awaitPendingPuts(ctx context.Context) int64 {
 // OnDrain holds puts back for a node that is about to be promoted: send gets the end of the log when the waiting puts
 // have ended. It returns when ctx ends, which lets puts in again, or when the epoch has ended.
 func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(end int64) error) error {
-	if err := m.checkSameGroup(r.Cluster, r.BrokerName); err != nil {
+	if err := m.CheckSameGroup(r.Cluster, r.BrokerName); err != nil {
 		return err
 	}
 	if !m.State().stopping { // PrepareStop has waited for as long as its deadline allows.

@@ -33,9 +33,11 @@ type election struct {
 	// isHandover says that the master has asked for the election, which therefore needs no votes.
 	isHandover    bool
 	startedAt     time.Time
-	masterSilence time.Duration // how long the master had been silent when the election began
-	failure       error         // set by the task before it returns
-	done          chan error    // gets the outcome
+	masterSilence time.Duration    // how long the master had been silent when the election began
+	loss          epoch.MasterLoss // what had become of the master then
+	handoverCause string           // why the master has asked for the election
+	failure       error            // set by the task before it returns
+	done          chan error       // gets the outcome
 }
 
 // knownMaster is the writable master that the heartbeats have found; the zero value is none.
@@ -113,6 +115,7 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 		epochKey: m.withEpochID(d.Epoch), isHandover: planned,
 		startedAt: time.Now(), masterSilence: r.MasterSilence, done: make(chan error, 1),
 	}
+	m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { el.loss = e.MasterLoss() })
 	m.election = el
 	m.traceElection(caller, el)
 	next := m.lineage
@@ -173,7 +176,7 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 		d := m.decideCandidateStep(el, r)
 		switch d.Action {
 		case epoch.LeadNow:
-			return m.beginEpoch(ctx, leadershipWon{decision: d, end: m.log.End()})
+			return m.beginEpoch(ctx, leadershipWon{decision: d, end: m.log.End(), voters: m.votersFor(d, r)})
 		case epoch.LeadCopy:
 			if err := m.copyBestLog(ctx, r.Addresses[d.CopyFromPeer], r.States[d.CopyFromPeer]); err != nil {
 				return err

@@ -60,7 +60,7 @@ func (m *Manager) handOverToStop(ctx context.Context) {
 		if len(successors) == 1 { // No other slave waits for its turn.
 			each = time.Hour
 		}
-		if _, failure = m.askSuccessors(ctx, successors, each); failure == nil {
+		if _, failure = m.askSuccessors(ctx, successors, each, epoch.CauseMasterStopped); failure == nil {
 			return
 		}
 		if !backoff.Sleep(ctx, handOverPause) {
@@ -88,7 +88,7 @@ func (m *Manager) runConfigSyncHandovers(ctx context.Context) {
 			continue
 		}
 		m.slog.Warn("hands over, as the config sync node beside this master does not lead")
-		m.askSuccessorsOnce(ctx, successors)
+		m.askSuccessorsOnce(ctx, successors, causeConfigSyncDown)
 		m.withElector((*epoch.Elector).OnHandoverAttempt)
 	}
 }
@@ -99,7 +99,7 @@ func (m *Manager) handOver(ctx context.Context) string {
 	if len(successors) > 0 {
 		m.awaitGroupCoordinator(ctx)
 	}
-	return m.askSuccessorsOnce(ctx, successors)
+	return m.askSuccessorsOnce(ctx, successors, causeOperator)
 }
 
 // findSuccessors returns the slaves that may take over. In the first moments of an epoch, the slaves may not have
@@ -147,13 +147,13 @@ func (m *Manager) awaitGroupCoordinator(ctx context.Context) {
 }
 
 // askSuccessorsOnce returns the address of the slave that has taken over within handOverWait, or "".
-func (m *Manager) askSuccessorsOnce(ctx context.Context, successors []int) string {
+func (m *Manager) askSuccessorsOnce(ctx context.Context, successors []int, cause string) string {
 	if len(successors) == 0 || !m.State().isCurrentMaster {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
-	addr, err := m.askSuccessors(ctx, successors, handOverWait)
+	addr, err := m.askSuccessors(ctx, successors, handOverWait, cause)
 	if err != nil {
 		m.slog.Warn("not handed over", "error", err)
 	}
@@ -162,15 +162,18 @@ func (m *Manager) askSuccessorsOnce(ctx context.Context, successors []int) strin
 
 // askSuccessors asks one slave after the other to take over, and gives each that much time. It returns the address of
 // the one that did, or else the errors of all.
-func (m *Manager) askSuccessors(ctx context.Context, successors []int, each time.Duration) (string, error) {
+func (m *Manager) askSuccessors(
+	ctx context.Context, successors []int, each time.Duration, cause string,
+) (string, error) {
 	ctx, span := tracing.StartEvent(ctx, m.opts.Tracer, "hand over", trace.WithAttributes(m.opts.nodeAttribute()))
 	defer span.End()
-	begun := time.Now()
+	begun, req := time.Now(), m.drainRequest()
+	req.Cause = cause
 	var failures []error
 	for _, peer := range successors {
 		addr := m.opts.Peers[peer]
 		call, cancel := context.WithTimeout(ctx, each)
-		number, err := m.peers.TakeOver(call, addr, m.drainRequest())
+		number, err := m.peers.TakeOver(call, addr, req)
 		cancel()
 		if err == nil {
 			m.slog.Info("handed over", "to", addr, "epoch", number, "took", time.Since(begun))
@@ -187,7 +190,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int, each time
 
 // OnTakeOver makes this slave master in place of the caller, and returns the number of the new epoch.
 func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error) {
-	if err := m.checkSameGroup(r.Cluster, r.BrokerName); err != nil {
+	if err := m.CheckSameGroup(r.Cluster, r.BrokerName); err != nil {
 		return 0, err
 	}
 	// In a rolling restart, a peer that the quorum needs may have returned since the last heartbeat.
@@ -204,7 +207,7 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 		return 0, err
 	}
 	defer release()
-	call := &takeOverCall{masterEpoch: r.Epoch, caller: trace.SpanContextFromContext(ctx)}
+	call := &takeOverCall{masterEpoch: r.Epoch, cause: r.Cause, caller: trace.SpanContextFromContext(ctx)}
 	if err := m.callActor(ctx, call); err != nil {
 		return 0, err
 	}
@@ -221,10 +224,12 @@ func (m *Manager) decideTakeOver(from epochs.Key) (d epoch.Candidacy, ok bool) {
 	return d, ok
 }
 
-func (m *Manager) takeOver(from epochs.Key, caller trace.SpanContext) (*election, error) {
-	d, ok := m.decideTakeOver(from)
+func (m *Manager) takeOver(c *takeOverCall) (*election, error) {
+	d, ok := m.decideTakeOver(c.masterEpoch)
 	if !ok {
 		return nil, ErrNotTakenOver
 	}
-	return m.becomeCandidate(d, true, caller), nil
+	el := m.becomeCandidate(d, true, c.caller)
+	el.handoverCause = c.cause
+	return el, nil
 }

@@ -134,7 +134,7 @@ func (m *Manager) checkNotClone(ctx context.Context, r epoch.PromiseRequest) err
 // identifyFollower returns the process that asks for a link, and the verdict on it.
 func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (clonecheck.Caller, clonecheck.Verdict) {
 	c := m.withListedAddress(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, SourceIP: r.SourceIP})
-	if r.NodeID != m.opts.NodeID && m.checkSameGroup(r.Cluster, r.BrokerName) == nil {
+	if r.NodeID != m.opts.NodeID && m.CheckSameGroup(r.Cluster, r.BrokerName) == nil {
 		c.ProcessID = r.ProcessID
 	}
 	return c, m.cloneChecker.Check(ctx, c, m.peers.cloneProbeTimeout())

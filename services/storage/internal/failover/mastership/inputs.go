@@ -47,6 +47,7 @@ type (
 	// takeOverCall makes a slave a candidate, at the request of the master of masterEpoch.
 	takeOverCall struct {
 		masterEpoch epochs.Key
+		cause       string
 		caller      trace.SpanContext
 
 		election *election
@@ -74,6 +75,7 @@ type (
 		decision  epoch.LeadDecision
 		end       int64
 		unreached []string // peers that a master has not asked before it resumes
+		voters    []string // the nodes that have promised a new epoch
 		// See epoch.Takeover.
 		forced, allComplete bool
 		forcedPromotion     epoch.ForcedPromotion

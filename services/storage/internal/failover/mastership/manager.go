@@ -79,7 +79,8 @@ type Manager struct {
 	putHold             *putHold   // puts are held back though the node is a writable master
 	promotion           *promotion // a promotion that is under way
 	election            *election
-	masterChangeSpan    trace.Span // the span of the running election or promotion, or nil
+	masterChangeSpan    trace.Span    // the span of the running election or promotion, or nil
+	unrecordedChange    *MasterChange // the change that has made the node writable, until the master's task starts
 	knownMaster         knownMaster
 	voteRefusalLog      repeatLogLimiter
 	soloModeLog         loglevel.FailureTracker

@@ -9,14 +9,17 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// runMaster is the task of a writable master, whose log ended at the offset begun when it became writable.
-func (m *Manager) runMaster(ctx context.Context, begun int64) {
+// runMaster is the task of a writable master, whose log ended at the offset begun when it became writable. change
+// is nil if an earlier task has recorded it.
+func (m *Manager) runMaster(ctx context.Context, begun int64, change *MasterChange) {
 	l := m.State().Lineage
 	traced, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ctx = tracing.Untraced(traced)
 	var wg sync.WaitGroup
-	wg.Go(func() { m.finishChangeSpan(traced, begun) })
+	if change != nil {
+		wg.Go(func() { m.finishChange(traced, begun, *change) })
+	}
 	wg.Go(func() {
 		advanceReadable(ctx, m.log, m.acks, epoch.MasterProgress{
 			RequiredSlaves: m.opts.RequiredSlaves, EpochStart: l.Epochs[len(l.Epochs)-1].Start,

@@ -99,6 +99,7 @@ type Options struct {
 	BootID    string
 	Seeder    LogStartSeeder // may be nil
 	Retention Retention      // may be nil
+	History   History        // may be nil
 
 	MaxPutHoldTime time.Duration // how long a master holds puts back for a handover (30 s)
 
@@ -127,6 +128,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.IsStopping == nil {
 		o.IsStopping = func() bool { return false }
+	}
+	if o.History == nil {
+		o.History = noHistory{}
 	}
 	if o.NewEpochID == nil {
 		o.NewEpochID = randomID

@@ -41,8 +41,8 @@ var ErrEpochTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
 	"the epoch lies too far above every one that this node and its peers know of").
 	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
 
-// checkSameGroup refuses a node of another group, and during a drill every node.
-func (m *Manager) checkSameGroup(cluster, broker string) error {
+// CheckSameGroup refuses a node of another group, and during a drill every node.
+func (m *Manager) CheckSameGroup(cluster, broker string) error {
 	if cluster != m.opts.Cluster || broker != m.opts.BrokerName {
 		return ErrWrongCluster.With("cluster", m.opts.Cluster).With("broker_name", m.opts.BrokerName)
 	}
@@ -56,7 +56,7 @@ func (m *Manager) checkSameGroup(cluster, broker string) error {
 // becomes a slave and its waiting puts end. An error means that nothing was promised, or that the disk may hold the
 // promise.
 func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoch.PeerState, err error) {
-	if err := m.checkSameGroup(r.Cluster, r.BrokerName); err != nil {
+	if err := m.CheckSameGroup(r.Cluster, r.BrokerName); err != nil {
 		return h, err
 	}
 	if r.Site.ToOtherSite && r.ProcessID == m.processID {

@@ -44,6 +44,8 @@ type promotion struct {
 	force bool
 	// isHandover says that the old master has handed over.
 	isHandover bool
+	// lostMaster is the master that the node had lost when the promotion began.
+	lostMaster formerMaster
 	done       chan error
 }
 
@@ -159,6 +161,7 @@ func (m *Manager) drainAndCatchUp(
 	if err != nil {
 		return nil, drainRefusedError(addr, err)
 	}
+	m.updateState(func(s *State) { s.drainedMaster = formerMaster{addr, time.Now()} })
 	if err := m.waitCaughtUp(ctx, end, drainWait); err != nil {
 		release()
 		return nil, err
@@ -277,6 +280,7 @@ func (m *Manager) beginPromotion(c promoteCall) error {
 	m.slog.Info("promotion begins", "force", c.promotion.force, "candidate_epoch", next.CandidateEpoch.Number)
 	m.cleanStop, m.promotion = false, c.promotion
 	m.stopTask(ErrPromoting)
+	m.promotion.lostMaster = m.State().lostMaster
 	m.beginChangeSpan(c.caller, "operator", time.Now())
 	m.setWritable(false, ErrPromoting.Reason, "wait: this node is about to accept writes")
 	return nil

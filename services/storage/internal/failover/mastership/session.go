@@ -222,6 +222,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		dropped := bytesDroppedForGood(own, p, kept)
 		m.slog.Warn("log truncated", "from", own.End, "to", p.NewEnd, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
 		m.updateUpstream(func(up *UpstreamLink) { up.BytesDroppedForGood += dropped }, "")
+		m.recordTruncation(own, a, p)
 	}
 	m.updateState(func(s *State) { s.voucher = a.Voucher() })
 	return m.callActor(ctx, linkStarted{p.NextLineage, a.PathToMaster})

@@ -226,5 +226,11 @@ func (m *Manager) recordLinkDown(err error) {
 	if r := (*linkRefusedError)(nil); errors.As(err, &r) {
 		state = replication.LinkRefused
 	}
-	m.updateUpstream(func(u *UpstreamLink) { u.State, u.Reason, u.Remedy = state, reasonOf(err), remedyOf(err) }, "")
+	m.updateState(func(s *State) {
+		up := &s.Upstream
+		if up.State == replication.LinkCatchingUp || up.State == replication.LinkStalled {
+			s.lostMaster = formerMaster{up.Address, time.Now()}
+		}
+		up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err)
+	})
 }

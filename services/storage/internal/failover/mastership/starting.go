@@ -98,6 +98,7 @@ func (m *Manager) tryToLead(
 	case epoch.LeadNow:
 		err := m.beginEpoch(ctx, leadershipWon{
 			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), forcedPromotion: epoch.NewForcedPromotion(s),
+			voters: m.votersFor(d, r),
 		})
 		if errors.Is(err, errCandidacy) {
 			return false, true, nil
@@ -229,6 +230,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 		m.initPairAckLimit(d.ElectedByWitness, end)
 	}
 	m.logWritable(w)
+	m.unrecordedChange = m.describeChange(w, succession)
 	m.traceNewEpoch(d.Epoch, end)
 	m.updateState(func(s *State) {
 		s.UnreachedPeers, s.HowEpochBegan, s.writableSince = w.unreached, succession, time.Now()

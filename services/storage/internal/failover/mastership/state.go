@@ -69,6 +69,9 @@ type State struct {
 	diskProbeFailed   bool      // The last probe of the data directory has failed.
 	changeTraceParent string    // see MasterChangeTraceParent
 	writableSince     time.Time // when the node last began to accept writes
+	// lostMaster is set when a link or the node's own epoch ends, and drainedMaster when a master holds its puts back
+	// for this node.
+	lostMaster, drainedMaster formerMaster
 	// The peers, and the node at master.address, that do not list this master.
 	unlistedByPeers, unlistedByUpstream []string
 }
@@ -227,6 +230,9 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 	}
 	m.updateState(func(s *State) {
 		s.Writable, s.Reason, s.Remedy = open, reason, remedy
+		if s.isCurrentMaster && !open {
+			s.lostMaster = formerMaster{m.opts.OwnAddress, time.Now()}
+		}
 		s.isCurrentMaster = open
 		if open {
 			s.MasterAddress, s.Upstream = m.opts.OwnAddress, UpstreamLink{}

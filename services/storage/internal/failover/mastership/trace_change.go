@@ -92,7 +92,7 @@ func (m *Manager) withChangeSpan(ctx context.Context) context.Context {
 	}
 	ctx = trace.ContextWithSpan(ctx, m.masterChangeSpan)
 	if m.writable {
-		m.masterChangeSpan = nil // finishChangeSpan ends it.
+		m.masterChangeSpan = nil // finishChange ends it.
 	}
 	return ctx
 }
@@ -108,18 +108,23 @@ func (o Options) startStepSpan(
 	return tracing.StartStep(ctx, o.Tracer, name, opts...)
 }
 
-// finishChangeSpan ends the span of ctx when the new master has written beyond the offset start. If no write comes, the
-// span ends at the time from which a write would have been accepted.
-func (m *Manager) finishChangeSpan(ctx context.Context, start int64) {
-	change := trace.SpanFromContext(ctx)
-	if !change.IsRecording() {
-		return
+// finishChange records a change as soon as the new master can confirm puts, or has waited for its slaves in vain. It
+// ends the span of ctx when the master has written beyond the offset start. If no write comes, the span ends at the
+// time from which a write would have been accepted.
+func (m *Manager) finishChange(ctx context.Context, start int64, c MasterChange) {
+	change, err := trace.SpanFromContext(ctx), m.traceWaitForSlaves(ctx)
+	ready := time.Now()
+	if err == nil {
+		c.ResumedAt = ready
 	}
-	if err := m.traceWaitForSlaves(ctx); err != nil {
+	if change.IsRecording() {
+		c.TraceID = change.SpanContext().TraceID().String()
+	}
+	m.opts.History.RecordChange(c)
+	if err != nil || !change.IsRecording() {
 		tracing.End(change, err)
 		return
 	}
-	ready := time.Now()
 	if m.log.Written().WaitUntil(ctx, start+1, ready.Add(writeTraceTimeout)) != nil {
 		change.End(tracing.EndTime(change, ready))
 		return

@@ -49,7 +49,7 @@ func ChooseSources(members []*Member) (SourceChoice, error) {
 		c.LogSource, c.Why = c.TableSource, "it has all entries, and the newest consumer offsets"
 	}
 	for _, m := range members {
-		if err := c.LogSource.checkSameGroup(m); err != nil {
+		if err := c.LogSource.CheckSameGroup(m); err != nil {
 			return c, err
 		}
 		if m.CommittedIndex > c.LogSource.LastEntry.Index {
@@ -66,9 +66,9 @@ func (m *Member) logEndsEarlyError(proof string) *errdefs.Error {
 		cmp.Or(m.tailDefect, "zeros follow"), proof).With("offset", m.EndOffset)
 }
 
-// checkSameGroup fails unless both members belong to one DLedger group. It compares the beginning of the newest file
+// CheckSameGroup fails unless both members belong to one DLedger group. It compares the beginning of the newest file
 // that both have, and of which other has committed an entry. Those bytes include a message's timestamps.
-func (m *Member) checkSameGroup(other *Member) error {
+func (m *Member) CheckSameGroup(other *Member) error {
 	const compared = headerSize + 64
 	if ours, theirs := m.logFiles[0], other.logFiles[0]; ours.size != theirs.size {
 		return ErrDamaged.WithMsg("%s has %d bytes, and %s has %d", ours.path, ours.size, theirs.path, theirs.size).
