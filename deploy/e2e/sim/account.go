@@ -35,7 +35,8 @@ func (r *run) account(ctx context.Context) {
 		r.seeLogs()
 		open := []judge.Finding{judge.Findingf(judge.CallFails, "read the logs: %v", err)}
 		if err == nil {
-			open = slices.Concat(r.history.Missing(stored), r.lags(ctx), r.differingLogs(ctx), r.differingTables(ctx))
+			open = slices.Concat(r.history.Missing(stored), r.lags(ctx), r.differingLogs(ctx), r.differingTables(ctx),
+				r.missingEvents(ctx))
 		}
 		if len(open) == 0 && r.world.Archive {
 			open = r.archivesBehind(ctx)

@@ -236,6 +236,7 @@
 //   - `no-recovery`: a problem is left 3 minutes after the last fault.
 //   - `trace-wrong`: a trace is in fragments, has more than 500 spans and 20 for each group of a crowd, or holds a
 //     secret.
+//   - `event-missing`: the last epoch has no saved event; on an ordinary day, any epoch with messages has none.
 //   - `logs-differ`, `tables-differ`, `accounts-differ`: the nodes of a healthy cluster differ.
 //   - `restore-fails`: a restore fails, although its time lies in the window and no gap is recorded.
 //   - `archive-gap`: the archive records a gap that no full disk explains.

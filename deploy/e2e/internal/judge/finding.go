@@ -98,6 +98,8 @@ const (
 	TablesDiffer Check = "tables-differ"
 	// TraceWrong: a trace is in fragments, is too large, has a negative duration, or holds a secret.
 	TraceWrong Check = "trace-wrong"
+	// EventMissing: the saved history lacks the beginning of an epoch.
+	EventMissing Check = "event-missing"
 	// RestoreFails: the archive cannot be restored, and neither its window, its end nor a gap explains that.
 	RestoreFails Check = "restore-fails"
 	// RestoreDiffers: a restored log is no stretch of a node's log, or ends elsewhere than at its time.
