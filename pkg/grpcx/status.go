@@ -26,6 +26,9 @@ const Domain = "tandem"
 // remedyKey is the key of Error.Remedy in the metadata of an ErrorInfo.
 const remedyKey = "remedy"
 
+// ReasonUnexpected is the reason with which a server answers for an error without a class.
+const ReasonUnexpected = "UNEXPECTED"
+
 // Reasons of errors that carry no ErrorInfo: the client or gRPC itself made them.
 const (
 	ReasonUnreachable     = "UNREACHABLE"
@@ -87,7 +90,7 @@ func ToStatus(err error) error {
 	case errors.Is(err, context.Canceled):
 		return status.Error(codes.Canceled, "the call was cancelled")
 	}
-	return build(errdefs.New(errdefs.Unknown, "UNEXPECTED", "unexpected error, see the server's log"), nil)
+	return build(errdefs.New(errdefs.Unknown, ReasonUnexpected, "unexpected error, see the server's log"), nil)
 }
 
 func build(e *errdefs.Error, fields []*errdefs.Error) error {

@@ -122,7 +122,7 @@ func TestEachErrorFitsATrailerOf8KiB(t *testing.T) {
 		} {
 			conn := failingService{err: sent}.dial(t, grpc.WithMaxHeaderListSize(8<<10))
 			_, err := adminv1.NewClusterServiceClient(conn).GetLayout(t.Context(), &adminv1.GetLayoutRequest{})
-			if want := errdefs.ReasonOf(summarize(sent)); errdefs.ReasonOf(grpcx.FromStatus(err)) != want {
+			if want := errdefs.ReasonOf(summarize(t.Context(), sent)); errdefs.ReasonOf(grpcx.FromStatus(err)) != want {
 				t.Errorf("%s of size %d arrives as %.200v", want, size, err)
 			}
 		}

@@ -29,14 +29,15 @@ func statusOf(ctx context.Context, err error, done proto.Message) error {
 	if err == nil {
 		return nil
 	}
-	s, room := status.Convert(grpcx.ToStatus(summarize(err))).Proto(), usualStatusSize
+	summary := summarize(ctx, err)
+	s, room := status.Convert(grpcx.ToStatus(summary)).Proto(), usualStatusSize
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, detailsHeader), fullDetails) {
 		room = fullStatusSize
 	}
 	s.Message = clipMessage(s.GetMessage())
 	if proto.Size(s) > room { // The error repeats a long text, perhaps from the request.
 		s.Details = nil
-		if e := errdefs.As(summarize(err)); e != nil {
+		if e := errdefs.As(summary); e != nil {
 			s.Details = status.Convert(grpcx.ToStatus(errdefs.New(e.Class, e.Reason, ""))).Proto().GetDetails()
 		}
 	}
@@ -66,16 +67,17 @@ func clipMessage(text string) string {
 }
 
 // summarize returns the one error that a caller sees first where broker groups have failed.
-func summarize(err error) error {
+func summarize(ctx context.Context, err error) error {
 	partial, ok := err.(*admin.PartialError) //nolint:errorlint // An error that wraps it is the summary already.
 	if !ok {
-		return err
+		return asRepeatable(ctx, err)
 	}
 	var names []string
 	for _, f := range partial.Failed {
 		names = append(names, f.Broker)
 	}
 	failed, done := strings.Join(names, ","), strings.Join(partial.Done, ",")
+	err = asRepeatable(ctx, err)
 	first, typed := errors.AsType[*errdefs.Error](err)
 	switch {
 	case done != "":
@@ -86,4 +88,22 @@ func summarize(err error) error {
 		return first.With("failed_brokers", failed)
 	}
 	return err
+}
+
+// asRepeatable gives the class Unavailable to the errors that a failover causes, and keeps their reasons. Tandem's own
+// clients tell these errors apart, but every call of this API is safe to repeat, so its callers need only one code.
+func asRepeatable(ctx context.Context, err error) error {
+	e := errdefs.As(err)
+	switch {
+	case e == nil:
+		return err
+	case e.Class == errdefs.Unknown && e.Reason != grpcx.ReasonUnexpected: // A node's answer was lost.
+	case e.Class == errdefs.Aborted, e.Reason == errdefs.ReasonNotMaster: // The master has changed meanwhile.
+	case e.Reason == "RPC_INTERNAL", e.Class == errdefs.Canceled && ctx.Err() == nil: // A node has broken the call off.
+	default:
+		return err
+	}
+	repeatable := e.WithRemedy("repeat the call")
+	repeatable.Class = errdefs.Unavailable
+	return repeatable
 }
