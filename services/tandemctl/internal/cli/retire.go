@@ -212,6 +212,8 @@ func (a *app) showRetirement(w io.Writer, r *retirement, f *retireFlags, dry boo
 	switch {
 	case r.Removable:
 		say(w, r.Broker, "can be removed: take it out of `storages` and `configsyncs` of all proxies, then stop its nodes")
+	case f.wait && !dry:
+		say(w, r.Broker, "cannot be removed yet")
 	case !dry:
 		say(w, r.Broker, "cannot be removed yet; repeat this command, or give --wait")
 	}

@@ -12,10 +12,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// waitFor repeats a command until it succeeds, and shows only its last output. It gives up after --timeout if that is
-// given, and at once if the error cannot pass. what is that for which it waits.
+// A long wait shows what holds it up after firstCause, and then every nextCause if that has changed.
+const firstCause, nextCause = 5 * time.Second, 30 * time.Second
+
+// waitFor repeats a command until it succeeds, and writes only its last output to stdout. It gives up after --timeout
+// if that is given, and at once if the error cannot pass. what is that for which it waits.
 func (a *app) waitFor(cmd *cobra.Command, what string, every time.Duration, try func(*app) error) error {
 	ctx, began, said := cmd.Context(), time.Now(), false
+	causeDue, lastCause := began.Add(firstCause), ""
 	for {
 		var out, errOut bytes.Buffer
 		quiet := *a
@@ -33,8 +37,14 @@ func (a *app) waitFor(cmd *cobra.Command, what string, every time.Duration, try 
 		}
 		if !said && time.Since(began) > patience {
 			said = true
-			sayf(a.errOut, "waiting until %s; press Ctrl-C to stop, "+
-				"and run the command without --wait to see what is missing\n", what)
+			sayf(a.errOut, "waiting until %s; press Ctrl-C to stop\n", what)
+		}
+		if ctx.Err() == nil && !time.Now().Before(causeDue) {
+			quiet.report(ctx, err)
+			if cause := out.String() + errOut.String(); cause != lastCause {
+				sayf(a.errOut, "still waiting after %s:\n%s", human.Duration(time.Since(began).Round(time.Second)), cause)
+				causeDue, lastCause = time.Now().Add(nextCause), cause
+			}
 		}
 		if !backoff.Sleep(ctx, every) {
 			return context.Canceled
