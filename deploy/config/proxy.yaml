@@ -105,8 +105,10 @@ classic:
   # proxy names itself. auto means shared, unless a broker group was created by version 0.5.0 or
   # older.
   routes: auto
-  # The cluster name that classic clients see in routes, and that `mqadmin -c` takes.
-  clusterName: DefaultCluster
+  # The cluster name that classic clients see in routes, that `mqadmin -c` takes, and with which the
+  # reply topic begins. If it is empty, the proxy takes the nodes' brokerClusterName. Set it if the
+  # broker groups have different cluster names.
+  clusterName: ""
   # If true, every classic client, such as mqadmin, may change topics, consumer groups and offsets.
   # While ACLs are enforced, they decide instead.
   allowAdmin: false

@@ -14,10 +14,18 @@ func ofAdminAPI(method string) bool { return strings.HasPrefix(method, "/tandem.
 
 // nodeClusters returns the names that "Cluster" stands for in a method, or nil if it stands for Options.Cluster.
 func (g *Guard) nodeClusters(method string) []string {
-	if g.o.NodeClusters == nil || !ofAdminAPI(method) {
+	if g.o.NodeClusters == nil || g.o.Cluster != "" && !ofAdminAPI(method) {
 		return nil
 	}
 	return g.o.NodeClusters()
+}
+
+// ClusterResource returns the resource of requests about the server's cluster.
+func (g *Guard) ClusterResource() rights.Resource {
+	if names := g.nodeClusters(""); len(names) > 0 {
+		return rights.Cluster(names[0])
+	}
+	return rights.Cluster(g.o.Cluster)
 }
 
 // decideOnCluster allows an action only if it is allowed under each name of the cluster.

@@ -236,7 +236,7 @@ func (c *Caller) decide(f *found, r right) rights.Decision {
 		return rights.Decision{Action: rights.Get, Resource: r.on}
 	case f.id == nil:
 		return rights.Decision{Action: r.anyOf & -r.anyOf, Resource: r.on}
-	case r.anyOf != See && r.on == rights.Cluster(c.g.o.Cluster):
+	case r.anyOf != See && r.on.Kind == rights.ClusterKind && r.on == c.g.ClusterResource():
 		return c.decideOnCluster(f.id, r.anyOf)
 	case r.anyOf != See:
 		return f.id.Decide(from, r.anyOf, r.on)
@@ -272,14 +272,14 @@ func (c *Caller) May(anyOf rights.Action, on rights.Resource) bool {
 }
 
 // MayWatch is May for Get on the server's cluster, which shows all names.
-func (c *Caller) MayWatch() bool { return c == nil || c.May(rights.Get, rights.Cluster(c.g.o.Cluster)) }
+func (c *Caller) MayWatch() bool { return c == nil || c.May(rights.Get, c.g.ClusterResource()) }
 
 // CheckWatch is Check for Get on the server's cluster.
 func (c *Caller) CheckWatch() error {
 	if c == nil {
 		return nil
 	}
-	return c.Check(rights.Get, rights.Cluster(c.g.o.Cluster))
+	return c.Check(rights.Get, c.g.ClusterResource())
 }
 
 // Hold is Check for a right that the call needs as long as it lasts: see Watch.

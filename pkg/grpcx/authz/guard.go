@@ -29,8 +29,8 @@ type Options struct {
 	Service string
 	// Cluster and Ledger are the names that "Cluster" and "Ledger" stand for in the right of a method.
 	Cluster, Ledger string
-	// NodeClusters returns the cluster names of the nodes behind a proxy. For the admin API they take the place of
-	// Cluster, so that a rule means the same at the proxy as at the nodes. It may be nil, or return none.
+	// NodeClusters returns the cluster names of the nodes behind a proxy. They take the place of Cluster if that is
+	// empty, and always in the admin API, so that a rule means the same as at the nodes. It may be nil, or return none.
 	NodeClusters func() []string
 	// Source returns the address that rules see for the remote address of a connection. If it is nil, they see the
 	// peer of the TCP connection.

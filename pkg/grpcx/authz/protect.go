@@ -99,7 +99,7 @@ func (m *method) fixed(n *Need) rights.Resource {
 	if n.Kind == rights.LedgerKind {
 		return rights.Ledger(m.g.o.Ledger)
 	}
-	return rights.Cluster(m.g.o.Cluster)
+	return m.g.ClusterResource()
 }
 
 // admit makes the checks that need no request. With hold, the rights are checked again at each change.

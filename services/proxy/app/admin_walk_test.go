@@ -63,6 +63,7 @@ func TestTheAdminAPIOpensNoDoor(t *testing.T) {
 	proxy := func(t *testing.T, mode, setting string) *rig {
 		return newRigAt(t, func() (*cluster.Cluster, error) { return nodes, nil }, "", func(c *Config) {
 			c.Listen, c.AdminAPI, c.Classic.AllowAdmin = onAllInterfaces(c.Listen), setting, true
+			c.Classic.ClusterName = "DefaultCluster"
 			c.Rights = authz.Section{Mode: mode, KeyFile: nodes.KeyFile(), AllowPlainText: true}
 		}).on(walkNamed)
 	}
@@ -72,7 +73,7 @@ func TestTheAdminAPIOpensNoDoor(t *testing.T) {
 	admin, watcher, excluded, updater := r.may("Super"), r.may("Get Cluster:prod"), r.may("All *"), r.may("Update *")
 	admin.adminSays("GrantRights", `name:"`+excluded.account.key+`" rules{resource:"Cluster:prod" actions:"All" deny:true}
 		rules{resource:"Topic:*" actions:"All" deny:true} rules{resource:"Group:*" actions:"All" deny:true}`)
-	// The last grant names the cluster as classic clients see it, which gives no right at the nodes.
+	// The last grant names the cluster as classic clients see it here, which gives no right at the nodes.
 	weak := []*rig{excluded, r.may(), r.may("All Topic:other", "All Group:other", "All Cluster:DefaultCluster")}
 	r.must(nodes.Await(r.ctx(), "the real names of the broker group and the cluster", func() bool {
 		_, err := watcher.admin("ListDelayOffsets", `broker:"east"`)

@@ -90,6 +90,9 @@ func (c *Config) checkClassic() error {
 	if _, known := routeKinds[c.Classic.Routes]; !known {
 		return errdefs.Invalid("classic.routes", "%q is none of auto, shared and local", c.Classic.Routes)
 	}
+	if c.Classic.ClusterName == "" {
+		return nil
+	}
 	return identity.CheckName("classic.clusterName", c.Classic.ClusterName)
 }
 
@@ -122,6 +125,8 @@ type classicFront struct {
 	*classic.Server
 	ports []classicPort
 	vip   *vipPorts
+	// clusterName returns the name that the clients see.
+	clusterName func() string
 }
 
 type classicPort struct {
@@ -141,8 +146,8 @@ func newClassicFront(
 	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *peers.Announcer,
 ) (*classicFront, error) {
 	o := classic.Options{
-		Network:     env.Machine.Network,
-		ClusterName: c.Classic.ClusterName, AllowAdminChanges: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
+		Network:           env.Machine.Network,
+		AllowAdminChanges: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
 		ProxyView: announcer.View, IsIsolatedFromPeers: announcer.IsIsolatedFromPeers,
 		Advertise: map[string]string{}, PortByBroker: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
 		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueueCount: c.DefaultTopicQueueNums,
@@ -157,7 +162,7 @@ func newClassicFront(
 	if c.ExternalListen != "" {
 		o.PortsWithoutAdvertise = []int{portOf(main[0]), portOf(main[0]) - vipDistance}
 	}
-	front := &classicFront{}
+	front := &classicFront{clusterName: shared.ClusterName}
 	for i, entry := range c.Classic.Listen {
 		broker, addr := splitEntry(entry)
 		ln, err := env.Listen(fmt.Sprintf("classic.listen[%d]", i), addr)

@@ -92,7 +92,7 @@ func defaultConfig() *Config {
 		MaxMessageSize: 4 << 20, MaxDelayTime: 24 * time.Hour, MinInvisibleTime: 10 * time.Second,
 		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true, AdminAPI: adminAuto,
 		Classic: Classic{
-			ClusterName: "DefaultCluster", VIPChannel: true, MaxPullMessages: 32, MaxPullBytes: 256 << 10,
+			VIPChannel: true, MaxPullMessages: 32, MaxPullBytes: 256 << 10,
 			SendMsgTimeout: 3 * time.Second, Routes: routesAuto, DrainTimeout: defaultDrainTimeout,
 		},
 	}

@@ -47,7 +47,9 @@ var docs = groupKeys.WithDocs(authz.WithDocs(map[string]string{
 		"shutdownTimeout at the latest.",
 	"shutdownTimeout": "How long the proxy may take to stop. Unless you set it, it is raised to 10s more than " +
 		"classic.drainTimeout, which makes 45s.",
-	"classic.clusterName": "The cluster name that classic clients see in routes, and that `mqadmin -c` takes.",
+	"classic.clusterName": "The cluster name that classic clients see in routes, that `mqadmin -c` takes, and with " +
+		"which the reply topic begins. If it is empty, the proxy takes the nodes' brokerClusterName. Set it if the " +
+		"broker groups have different cluster names.",
 	"classic.allowAdmin": "If true, every classic client, such as mqadmin, may change topics, consumer groups and " +
 		"offsets. While ACLs are enforced, they decide instead.",
 	"classic.vipChannel": "If true, the proxy also listens two ports lower, where Java clients up to version 4.5.0 " +

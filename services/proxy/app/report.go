@@ -46,15 +46,16 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 func (f *classicFront) reportTo(
 	a *peers.Announcer, c *Config, env *service.Env, main []net.Listener, ready func(context.Context) error,
 ) {
-	settings := fmt.Sprintf("clusterName=%s allowAdmin=%t vipChannel=%t enforcesRights=%t autoCreateTopicEnable=%t "+
-		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,
+	settings := fmt.Sprintf("allowAdmin=%t vipChannel=%t enforcesRights=%t autoCreateTopicEnable=%t "+
+		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.AllowAdmin,
 		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
 	a.ClassicAddresses, a.HasAdvertisedAddress = f.Brokers().Addresses(main[0].Addr()), f.Brokers().HasAdvertisedAddress
 	a.CheckReady = ready
 	a.DescribeClassicPorts = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
-			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
+			Settings:    "clusterName=" + f.clusterName() + " " + settings,
+			RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
 			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.NameServer().ProxiesInClientRoutes(),
 			Networks:            networksOf(env.Machine),
 			SpreadsBrokerGroups: true, // Version 0.9.0 reads it.

@@ -44,7 +44,7 @@ func namingTLS(err error, keys string) error {
 }
 
 func openGate(c *Config, env *service.Env) (*access.Gate, error) {
-	gate := &access.Gate{ClusterResource: rights.Cluster(c.Classic.ClusterName), TrustedBalancers: c.balancers}
+	gate := &access.Gate{TrustedBalancers: c.balancers}
 	guard, err := authz.Open(authz.Options{
 		Section: c.Rights, Service: "proxy", Cluster: c.Classic.ClusterName, Log: env.Logger, Meters: env.MeterProvider,
 		SelfChecked: []string{v2.MessagingService_ServiceDesc.ServiceName}, FS: env.Machine.FS,

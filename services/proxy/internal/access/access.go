@@ -24,8 +24,6 @@ import (
 // Gate authenticates the clients of a proxy, and checks their rights.
 type Gate struct {
 	*authz.Guard
-	// ClusterResource is the resource of requests about brokers.
-	ClusterResource rights.Resource
 	// TrustedBalancers are trusted to name a client's address by the PROXY protocol.
 	TrustedBalancers []netip.Prefix
 	// NodeClusterNames returns the cluster names that the nodes have reported. It is set before the first call arrives.

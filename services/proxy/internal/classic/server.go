@@ -26,7 +26,6 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/sends"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
-	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/peers"
@@ -34,7 +33,6 @@ import (
 
 // Options are the settings of a Server.
 type Options struct {
-	ClusterName string
 	// Advertise has the host:port at which clients reach a broker group, by its name; "" stands for all other groups.
 	Advertise map[string]string
 	// Network looks up the hosts of Advertise.
@@ -127,8 +125,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 }
 
 func newEnv(o Options, c *core.Core) *requests.Env {
-	env := &requests.Env{Core: c, ClusterName: o.ClusterName, Tracer: o.Tracer, Log: o.Log}
-	env.AddedProperties = wire.AddedProperties(o.ClusterName)
+	env := &requests.Env{Core: c, Tracer: o.Tracer, Log: o.Log}
 	env.Transport = transport.NewServer(transport.Options{
 		MaxBody: o.MaxBody, MaxMemory: o.MaxMemory, Answers: c.Answers, Limits: &c.Limits,
 		MaxReadDelay: sends.MaxDelay(o.ClientSendTimeout),

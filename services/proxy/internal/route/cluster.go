@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +44,9 @@ type Addresses struct {
 // Options describe the cluster.
 type Options struct {
 	// Brokers are sorted by name: their order decides the queue of an ordering key.
-	Brokers         []Addresses
+	Brokers []Addresses
+	// ClusterName is the name that classic clients see. If it is empty, they see the nodes' name.
+	ClusterName     string
 	TLS             grpcx.TLS
 	Credentials     grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
 	MaxMessageBytes int               // It is the largest size of a gRPC message in bytes.
@@ -266,16 +267,6 @@ func (c *Cluster) Broker(name string) *Broker {
 		}
 	}
 	return nil
-}
-
-// ClusterNames returns the brokerClusterName of the broker groups that have answered, each name once.
-func (c *Cluster) ClusterNames() (names []string) {
-	for _, b := range c.brokers {
-		if name := b.roster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").

@@ -158,7 +158,7 @@ func (h *Handlers) systemTopics(context.Context, *request) (answer, error) {
 	names := []string{
 		rocketmq.TopicAutoCreate, rocketmq.TopicSchedule, rocketmq.TopicTransactionHalf, rocketmq.TopicTransactionOp,
 		rocketmq.TopicTransactionCheckMax, rocketmq.TopicSelfTest, rocketmq.TopicOffsetMoved, rocketmq.TopicTimer,
-		wire.TraceTopic, "BenchmarkTest", h.env.ClusterName, h.env.ClusterName + wire.ReplyTopicSuffix,
+		wire.TraceTopic, "BenchmarkTest", h.core.ClusterName(), h.core.ClusterName() + wire.ReplyTopicSuffix,
 	}
 	for _, b := range h.brokers {
 		names = append(names, b.Name)

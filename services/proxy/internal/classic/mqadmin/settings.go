@@ -22,7 +22,7 @@ func (h *Handlers) brokerConfig(ctx context.Context, r *request) (answer, error)
 		return answer{}, err
 	}
 	return settingsAnswer(object{
-		"brokerClusterName": h.env.ClusterName, "brokerName": b.Name, "brokerId": 0,
+		"brokerClusterName": h.core.ClusterName(), "brokerName": b.Name, "brokerId": 0,
 		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
 		"autoCreateTopicEnable": h.options.AutoCreateTopics, "defaultTopicQueueNums": h.options.DefaultQueueCount,
 		"maxMessageSize": h.env.Transport.Options().MaxBody, "enablePropertyFilter": true, "traceOn": true,

@@ -26,12 +26,16 @@ import (
 const maxTimestampedQueues = 256
 
 func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) {
+	name, err := h.core.AskClusterName(ctx)
+	if err != nil {
+		return answer{}, err
+	}
 	brokers := object{}
 	for _, b := range h.brokers {
 		brokers[b.Name] = h.options.BrokerData(ctx, r, b)
 	}
 	return nameserver.BrokerDataAnswer(r, object{
-		"brokerAddrTable": brokers, "clusterAddrTable": object{h.env.ClusterName: slices.Sorted(maps.Keys(brokers))},
+		"brokerAddrTable": brokers, "clusterAddrTable": object{name: slices.Sorted(maps.Keys(brokers))},
 	})
 }
 
@@ -55,9 +59,12 @@ func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
 }
 
 func (h *Handlers) topicsOfCluster(ctx context.Context, r *request) (answer, error) {
-	if cluster := r.RequiredField("cluster"); r.Err != nil {
-		return answer{}, r.Err
-	} else if cluster != h.env.ClusterName {
+	cluster := r.RequiredField("cluster")
+	name, err := h.core.AskClusterName(ctx)
+	if err = cmp.Or(r.Err, err); err != nil {
+		return answer{}, err
+	}
+	if cluster != name {
 		return wire.JSONAnswer(object{"topicList": []string{}})
 	}
 	return h.topicList(ctx, r)
@@ -94,7 +101,7 @@ func (h *Handlers) exportTable(
 	if err != nil || len(files) == 0 {
 		return answer{}, cmp.Or(err, wire.Refuse(wire.SystemError, "config sync has sent no table"))
 	}
-	if r.Caller.May(rights.Get, h.core.Gate.ClusterResource) {
+	if r.Caller.May(rights.Get, h.core.Gate.ClusterResource()) {
 		return answer{Body: files[0].Data}, nil
 	}
 	body, err := keepVisibleEntries(files[0].Data, func(name string) bool { return maySee(r, resource(name)) })

@@ -66,7 +66,7 @@ func (c *Conn) QueryRoute(ctx context.Context, r *requests.Request) (wire.Answer
 		entry, perm := fallback, fallback.GetPerm()
 		if data, there := t.QueuesAt(b.Broker); there {
 			entry, perm = data.Config, routePermOf(t, data)
-		} else if named := s.env.Brokers.ByName(name); named != nil && named != b && name != s.env.ClusterName {
+		} else if named := s.env.Brokers.ByName(name); named != nil && named != b && name != s.env.Core.ClusterName() {
 			continue
 		}
 		if entry != nil {
@@ -129,7 +129,7 @@ func (s *Service) TopicForRoute(ctx context.Context, name string) (t route.Topic
 	case name == rocketmq.TopicAutoCreate && s.opts.AutoCreateTopics:
 		template := topicWithQueues(s.opts.DefaultQueueCount, permReadWrite|permInherit)
 		return s.env.Core.AutoCreateTemplate(ctx, template), nil, nil
-	case name == s.env.ClusterName+wire.ReplyTopicSuffix:
+	case name == s.env.Core.ClusterName()+wire.ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	if err = requests.CheckReadTopic(name); err != nil {
@@ -144,7 +144,7 @@ func (s *Service) TopicForRoute(ctx context.Context, name string) (t route.Topic
 	case wire.IsRetryTopic(name) && (err == nil || (missing || missingWhereKnown) && requests.CheckTopic(name) == nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
-	case missing && (name == s.env.ClusterName || s.env.Brokers.ByName(name) != nil):
+	case missing && (name == s.env.Core.ClusterName() || s.env.Brokers.ByName(name) != nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	return t, nil, err
@@ -158,7 +158,8 @@ func topicWithQueues(n, perm int32) *config.Topic {
 // heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
 func (c *Conn) BrokerData(ctx context.Context, r *requests.Request, b *brokers.Broker) map[string]any {
 	return wire.Object{
-		"brokerAddrs": wire.Object{"0": c.routeAddress(ctx, r, b)}, "brokerName": b.Name, "cluster": c.Env.ClusterName,
+		"brokerAddrs": wire.Object{"0": c.routeAddress(ctx, r, b)}, "brokerName": b.Name,
+		"cluster":            c.Env.Core.ClusterName(),
 		"enableActingMaster": false, // the Rust client demands the field
 	}
 }
@@ -166,8 +167,8 @@ func (c *Conn) BrokerData(ctx context.Context, r *requests.Request, b *brokers.B
 // AuthorizeRoute lets any account ask for the names that clients and tools use by themselves.
 func (c *Conn) AuthorizeRoute(r *requests.Request) error {
 	s, name := c.service, r.Fields["topic"]
-	if name == rocketmq.TopicAutoCreate || name == rocketmq.RetryPrefix+wire.ToolsGroup || name == s.env.ClusterName ||
-		s.env.Brokers.ByName(name) != nil {
+	if name == rocketmq.TopicAutoCreate || name == rocketmq.RetryPrefix+wire.ToolsGroup ||
+		name == s.env.Core.ClusterName() || s.env.Brokers.ByName(name) != nil {
 		return r.Caller.AuthenticateForRoutes(name)
 	}
 	err := r.Caller.CheckRoute(name)

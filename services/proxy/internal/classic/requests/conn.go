@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"sync/atomic"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -15,17 +16,32 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
-// Env is what the requests of all connections work with. Its fields never change.
+// Env is what the requests of all connections work with. Its exported fields never change.
 type Env struct {
-	Core        *core.Core
-	Transport   *transport.Server
-	Brokers     *brokers.Set
-	ClusterName string
-	// AddedProperties are the properties that records get on their way to a client.
-	AddedProperties []byte
+	Core      *core.Core
+	Transport *transport.Server
+	Brokers   *brokers.Set
 	// Tracer makes the spans of sends and changes; nil: no spans are exported.
 	Tracer trace.Tracer
 	Log    *slog.Logger
+
+	added atomic.Pointer[addedProperties]
+}
+
+// addedProperties are the properties that records get on their way to a client, encoded for a cluster's name.
+type addedProperties struct {
+	cluster string
+	encoded []byte
+}
+
+// addedProperties encodes the properties again only when the cluster's name has changed.
+func (e *Env) addedProperties() []byte {
+	added := e.added.Load()
+	if name := e.Core.ClusterName(); added == nil || added.cluster != name {
+		added = &addedProperties{name, wire.AddedProperties(name)}
+		e.added.Store(added)
+	}
+	return added.encoded
 }
 
 // Conn is a connection, with the facts about it that all subjects need. Its fields never change once it is served.
@@ -59,5 +75,5 @@ func (c *Conn) MayBeFor(b *brokers.Broker) bool { return c.BrokerOfPort == nil |
 
 // NewRecordEncoder returns an encoder of a broker group's records for the connection's client.
 func (c *Conn) NewRecordEncoder(b *brokers.Broker) wire.RecordEncoder {
-	return wire.NewRecordEncoder(b.StoreHost(c.LocalAddr), c.Env.AddedProperties)
+	return wire.NewRecordEncoder(b.StoreHost(c.LocalAddr), c.Env.addedProperties())
 }

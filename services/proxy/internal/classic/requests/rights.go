@@ -46,7 +46,7 @@ var AnyAsker = Right{"an account", func(r *Request) error { return r.Caller.Auth
 // OnCluster requires one of the actions on the cluster.
 func OnCluster(anyOf rights.Action) Right {
 	return Right{describeActions(anyOf) + " on the cluster", func(r *Request) error {
-		return r.RequireRight(anyOf, r.Conn.Env.Core.Gate.ClusterResource)
+		return r.RequireRight(anyOf, r.Conn.Env.Core.Gate.ClusterResource())
 	}}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // ReplyRight is the right for ForwardReply. A reply is not stored, so the topic that it names proves nothing.
 var ReplyRight = requests.Right{Doc: "Pub on the topic CLUSTER_REPLY_TOPIC", Check: func(r *requests.Request) error {
-	return r.RequireRight(rights.Pub, rights.Topic(r.Conn.Env.ClusterName+wire.ReplyTopicSuffix))
+	return r.RequireRight(rights.Pub, rights.Topic(r.Conn.Env.Core.ClusterName()+wire.ReplyTopicSuffix))
 }}
 
 // ForwardReply passes the reply to a request on to the client that waits for it.
