@@ -293,7 +293,7 @@ func classicRows(setup *classicClient) map[int32]*row {
 	add(0, nil, `{"groupName":"$-new"}`, needs{"Create Group:$-new"}, 200)
 	add(0, fields{"groupName": "$-gone"}, "", needs{"Delete Group:$-gone"}, 207)
 	add(0, nil, "", needs{"Update Group:$"}, 353)
-	add(0, fields{"timestamp": "0"}, "", needs{"Update Group:$", "Update Topic:$"}, 222)
+	add(0, fields{"timestamp": "0"}, "", needs{"Update Group:$", sub}, 222)
 	user := `{"password":"p","policies":[{"entries":[{"resource":"Topic:x","actions":["Pub"],"decision":"Allow"}]}]}`
 	add(0, fields{"username": "$-user"}, user, needs{"Super"}, 3001, 3002, 3003, 3004, 3005)
 	add(0, fields{"subject": "User:" + setup.may().account.key}, user, needs{"Super"}, 3006, 3007, 3008, 3009, 3010)

@@ -2137,15 +2137,15 @@ const file_tandem_admin_v1_offset_service_proto_rawDesc = "" +
 	"\x0eLAG_VIEW_GROUP\x10\x01\x12\x12\n" +
 	"\x0eLAG_VIEW_TOPIC\x10\x02\x12\x13\n" +
 	"\x0fLAG_VIEW_BROKER\x10\x03\x12\x12\n" +
-	"\x0eLAG_VIEW_QUEUE\x10\x042\xcf\t\n" +
+	"\x0eLAG_VIEW_QUEUE\x10\x042\xd3\t\n" +
 	"\rOffsetService\x12v\n" +
 	"\aListLag\x12\x1f.tandem.admin.v1.ListLagRequest\x1a .tandem.admin.v1.ListLagResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12\x8d\x01\n" +
 	"\x15DescribeConsumerGroup\x12-.tandem.admin.v1.DescribeConsumerGroupRequest\x1a..tandem.admin.v1.DescribeConsumerGroupResponse\"\x15\x92\xf5\x18\x11See Group:{group}\x12\x9a\x01\n" +
 	"\x13ListConsumerNotices\x12+.tandem.admin.v1.ListConsumerNoticesRequest\x1a,.tandem.admin.v1.ListConsumerNoticesResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12o\n" +
 	"\vListMembers\x12#.tandem.admin.v1.ListMembersRequest\x1a$.tandem.admin.v1.ListMembersResponse\"\x15\x92\xf5\x18\x11See Group:{group}\x12\x9a\x01\n" +
 	"\x13ListConsumerOffsets\x12+.tandem.admin.v1.ListConsumerOffsetsRequest\x1a,.tandem.admin.v1.ListConsumerOffsetsResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12\x85\x01\n" +
-	"\fCommitOffset\x12$.tandem.admin.v1.CommitOffsetRequest\x1a%.tandem.admin.v1.CommitOffsetResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x8b\x01\n" +
-	"\fResetOffsets\x12$.tandem.admin.v1.ResetOffsetsRequest\x1a%.tandem.admin.v1.ResetOffsetsResponse\".\x92\xf5\x18*Update Group:{group}; Update Topic:{topic}\x12x\n" +
+	"\fCommitOffset\x12$.tandem.admin.v1.CommitOffsetRequest\x1a%.tandem.admin.v1.CommitOffsetResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x8f\x01\n" +
+	"\fResetOffsets\x12$.tandem.admin.v1.ResetOffsetsRequest\x1a%.tandem.admin.v1.ResetOffsetsResponse\"2\x92\xf5\x18.Update Group:{group}; Sub/Update Topic:{topic}\x12x\n" +
 	"\x10ListDelayOffsets\x12(.tandem.admin.v1.ListDelayOffsetsRequest\x1a).tandem.admin.v1.ListDelayOffsetsResponse\"\x0f\x92\xf5\x18\vGet Cluster\x12{\n" +
 	"\x10ResetDelayOffset\x12(.tandem.admin.v1.ResetDelayOffsetRequest\x1a).tandem.admin.v1.ResetDelayOffsetResponse\"\x12\x92\xf5\x18\x0eUpdate ClusterB9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
 

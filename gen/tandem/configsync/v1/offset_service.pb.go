@@ -2355,15 +2355,15 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x12ResetDelayResponse\x12\x1d\n" +
 	"\n" +
 	"old_offset\x18\x01 \x01(\x03R\toldOffset\x12+\n" +
-	"\x11unconfirmed_peers\x18\x02 \x03(\tR\x10unconfirmedPeers2\xdc\v\n" +
+	"\x11unconfirmed_peers\x18\x02 \x03(\tR\x10unconfirmedPeers2\xe0\v\n" +
 	"\rOffsetService\x12\x8b\x01\n" +
 	"\x06Commit\x12#.tandem.configsync.v1.CommitRequest\x1a$.tandem.configsync.v1.CommitResponse\"6\x92\xf5\x182Sub Group:{offset.group}; Sub Topic:{offset.topic}\x12\x9c\x01\n" +
 	"\vCommitBatch\x12(.tandem.configsync.v1.CommitBatchRequest\x1a).tandem.configsync.v1.CommitBatchResponse\"8\x92\xf5\x184Sub Group:{offsets.group}; Sub Topic:{offsets.topic}\x12\xa5\x01\n" +
 	"\fCommitStream\x12).tandem.configsync.v1.CommitStreamRequest\x1a*.tandem.configsync.v1.CommitStreamResponse\":\x92\xf5\x186handler: Sub on the group and the topic of each offset(\x010\x01\x12z\n" +
 	"\x05Query\x12\".tandem.configsync.v1.QueryRequest\x1a#.tandem.configsync.v1.QueryResponse\"(\x92\xf5\x18$See Group:{group}; See Topic:{topic}\x12\x99\x01\n" +
 	"\n" +
-	"QueryBatch\x12'.tandem.configsync.v1.QueryBatchRequest\x1a(.tandem.configsync.v1.QueryBatchResponse\"8\x92\xf5\x184See Group:{queries.group}; See Topic:{queries.topic}\x12\x80\x01\n" +
-	"\x05Reset\x12\".tandem.configsync.v1.ResetRequest\x1a#.tandem.configsync.v1.ResetResponse\".\x92\xf5\x18*Update Group:{group}; Update Topic:{topic}\x12\x82\x01\n" +
+	"QueryBatch\x12'.tandem.configsync.v1.QueryBatchRequest\x1a(.tandem.configsync.v1.QueryBatchResponse\"8\x92\xf5\x184See Group:{queries.group}; See Topic:{queries.topic}\x12\x84\x01\n" +
+	"\x05Reset\x12\".tandem.configsync.v1.ResetRequest\x1a#.tandem.configsync.v1.ResetResponse\"2\x92\xf5\x18.Update Group:{group}; Sub/Update Topic:{topic}\x12\x82\x01\n" +
 	"\rRemoveOffsets\x12*.tandem.configsync.v1.RemoveOffsetsRequest\x1a+.tandem.configsync.v1.RemoveOffsetsResponse\"\x18\x92\xf5\x18\x14Delete Group:{group}\x12\x80\x01\n" +
 	"\aListLag\x12$.tandem.configsync.v1.ListLagRequest\x1a%.tandem.configsync.v1.ListLagResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12l\n" +
 	"\vCommitDelay\x12(.tandem.configsync.v1.CommitDelayRequest\x1a).tandem.configsync.v1.CommitDelayResponse\"\b\x92\xf5\x18\x04node\x12p\n" +

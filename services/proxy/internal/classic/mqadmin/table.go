@@ -20,6 +20,17 @@ const answerIsFiltered = "the answer is filtered"
 
 const createOrUpdate = rights.Create | rights.Update
 
+// resetRight lets a team reset its own consumer group in another team's topic, which a reset does not change.
+var resetRight = requests.Right{
+	Doc: "Update on the group, and Sub or Update on the topic",
+	Check: func(r *request) error {
+		if err := r.AuthorizeGroup(rights.Update, r.Fields["group"]); err != nil {
+			return err
+		}
+		return r.AuthorizeTopic(requests.SubOrUpdate, r.Fields["topic"])
+	},
+}
+
 var (
 	// superRight is enforced in the mode audit too.
 	superRight = requests.Right{Doc: "Super", Check: func(r *request) error { return r.Caller.Strict().CheckSuper() }}
@@ -197,7 +208,7 @@ func (h *Handlers) changeRequestTypes() []requests.Type {
 		},
 		{
 			Code: 222, Name: "INVOKE_BROKER_TO_RESET_OFFSET", Handler: h.resetOffsets, IsAdminChange: true,
-			Right: requests.OnGroupAndTopic(rights.Update, "group"),
+			Right: resetRight,
 			About: "`resetOffsetByTime`, even while consumers are running", TandemctlCommand: "offset reset",
 		},
 		{

@@ -1,0 +1,44 @@
+package app
+
+import (
+	"testing"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+)
+
+func TestATeamResetsItsGroupInATopicThatItCannotChange(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, "")
+	r.fillForWalk()
+	const reset = `group:"$" topic:"$" latest:true`
+	for _, c := range []struct {
+		group, topic string
+		want         string
+	}{
+		{"Update", "Sub", ""},
+		{"Update", "Update", ""},
+		{"Update", "Get,Pub", "ACCESS_DENIED"},
+		{"Sub", "All", "ACCESS_DENIED"},
+	} {
+		team := r.may(c.group+" Group:$", c.topic+" Topic:$")
+		_, atProxy := team.admin("ResetOffsets", reset)
+		o := r.broker.ConfigOptions(r.broker.SyncAddrs...)
+		o.Credentials = authz.Account(team.account.key, team.account.secret)
+		node, err := config.Dial(o)
+		r.must(err)
+		_, atNode := node.Offsets().Reset(t.Context(), &config.ResetRequest{
+			Group: r.name.GetName(), Topic: r.name.GetName(), To: &configsyncv1.ResetRequest_Earliest{Earliest: true},
+		})
+		r.must(node.Close())
+		if errdefs.ReasonOf(atProxy) != c.want || errdefs.ReasonOf(atNode) != c.want {
+			t.Errorf("%+v: the proxy says %v, and the node says %v", c, atProxy, atNode)
+		}
+	}
+	team := r.may("All Group:$", sub)
+	team.adminFails("UpdateTopic", `topic{name:"$" perm:4}`, "ACCESS_DENIED")
+	team.adminFails("ResetOffsets", `group:"$-other" topic:"$" latest:true`, "ACCESS_DENIED")
+	team.adminFails("ResetOffsets", `group:"$" topic:"%RETRY%other" latest:true`, "ACCESS_DENIED")
+}
