@@ -3,6 +3,9 @@ package admin
 import (
 	"context"
 	"errors"
+	"strconv"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -37,10 +40,20 @@ func passedChecks(err error) bool {
 	return errors.Is(err, errChanged) && errdefs.As(err).Field == "version"
 }
 
+// withNewEtag gives an entry the etag that it would get from the node, if the node's refusal names that.
+func withNewEtag[E Entry](e E, refusal error) E {
+	if etag, err := strconv.ParseUint(errdefs.As(refusal).Meta["new_etag"], 10, 64); err == nil {
+		m := e.ProtoReflect()
+		m.Set(m.Descriptor().Fields().ByName("etag"), protoreflect.ValueOfUint64(etag))
+	}
+	return e
+}
+
 // Create implements entries.
 func (d dryEntries[E]) Create(ctx context.Context, e E, _ *config.Version) (E, error) {
-	if _, err := d.entries.Create(ctx, e, impossibleVersion()); !passedChecks(err) {
-		return nil, err
+	_, refusal := d.entries.Create(ctx, e, impossibleVersion())
+	if !passedChecks(refusal) {
+		return nil, refusal
 	}
 	switch _, err := d.Get(ctx, e.GetName()); {
 	case err == nil:
@@ -48,20 +61,21 @@ func (d dryEntries[E]) Create(ctx context.Context, e E, _ *config.Version) (E, e
 	case errdefs.ClassOf(err) != errdefs.NotFound:
 		return nil, err
 	}
-	return d.made(e), nil
+	return withNewEtag(d.made(e), refusal), nil
 }
 
-// Update implements entries. The result keeps the present etag, which the real change can demand.
+// Update implements entries.
 func (d dryEntries[E]) Update(ctx context.Context, e E, fields []string, create bool, c config.Condition) (E, error) {
 	c.Version = impossibleVersion()
-	if _, err := d.entries.Update(ctx, e, fields, create, c); !passedChecks(err) {
-		return nil, err
+	_, refusal := d.entries.Update(ctx, e, fields, create, c)
+	if !passedChecks(refusal) {
+		return nil, refusal
 	}
 	switch before, err := d.Get(ctx, e.GetName()); {
 	case err == nil:
-		return merged(before, e, fields), nil
+		return withNewEtag(merged(before, e, fields), refusal), nil
 	case errdefs.ClassOf(err) != errdefs.NotFound:
 		return nil, err
 	}
-	return merged(d.made(e), e, fields), nil
+	return withNewEtag(merged(d.made(e), e, fields), refusal), nil
 }

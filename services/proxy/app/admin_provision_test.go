@@ -1,6 +1,7 @@
 package app
 
 import (
+	"regexp"
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -41,4 +42,28 @@ func TestATeamResetsItsGroupInATopicThatItCannotChange(t *testing.T) {
 	team.adminFails("UpdateTopic", `topic{name:"$" perm:4}`, "ACCESS_DENIED")
 	team.adminFails("ResetOffsets", `group:"$-other" topic:"$" latest:true`, "ACCESS_DENIED")
 	team.adminFails("ResetOffsets", `group:"$" topic:"%RETRY%other" latest:true`, "ACCESS_DENIED")
+}
+
+// firstNumber returns the first value of a numeric field in an answer.
+func firstNumber(field, answer string) string {
+	return regexp.MustCompile(field + `:\s+(\d+)`).FindStringSubmatch(answer)[1]
+}
+
+func TestAValidatedChangeShowsTheEtagThatItWillGive(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, "").node()
+	for _, c := range [][2]string{
+		{"CreateTopic", `topic{name:"$"}`},
+		{"UpdateTopic", `topic{name:"$" read_queues:20}`},
+		{"UpdateTopic", `topic{name:"$" read_queues:20}`},
+		{"UpdateTopic", `topic{name:"$" read_queues:2 write_queues:2 attributes{key:"dedup.window" value:"1m"}}`},
+		{"UpdateTopic", `topic{name:"$-new" perm:4} allow_missing:true`},
+		{"CreateConsumerGroup", `group{name:"$"}`},
+		{"UpdateConsumerGroup", `group{name:"$" retry_max_times:3 forbidden_topics:"$"}`},
+	} {
+		promised := firstNumber("etag", r.adminSays(c[0], c[1]+" validate_only:true"))
+		if got := firstNumber("etag", r.adminSays(c[0], c[1])); got != promised {
+			t.Errorf("%v gives the etag %s, but validate_only has shown %s", c, got, promised)
+		}
+	}
 }

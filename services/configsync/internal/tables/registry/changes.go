@@ -131,13 +131,15 @@ func (r *Registry) DeleteGroup(ctx context.Context, name string, c Precondition)
 	return r.removeEntry(ctx, entry.Groups, name, c)
 }
 
-// putEntry saves a topic or a group, and returns its new entry.
+// putEntry saves a topic or a group, and returns its new entry. A dry run demands a version that the table lacks, so
+// that refusal names the etag which the entry would have got.
 func (r *Registry) putEntry(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Precondition,
 ) (table.Entry, error) {
 	var made table.Entry
 	err := r.stores[v.Kind()].applyAndSave(ctx, queuedChange{entryKey: key, apply: func(t *table.Table) (*table.Table, error) {
-		if err := c.check(t, key); err != nil {
-			return nil, err
+		refusal := errdefs.As(c.check(t, key))
+		if refusal != nil && refusal.Field != "version" {
+			return nil, refusal
 		}
 		e := t.Edit(r.epoch.Load(), r.nowMS())
 		value := v
@@ -148,7 +150,11 @@ func (r *Registry) putEntry(ctx context.Context, key string, v entry.Value, forb
 			return nil, err
 		}
 		next, _ := e.Finish()
-		made, _ = next.Get(key)
+		put, _ := next.Get(key)
+		if refusal != nil {
+			return nil, refusal.With("new_etag", next.Etag(put))
+		}
+		made = put
 		return next, nil
 	}})
 	return made, err
