@@ -8,6 +8,7 @@ from typing import Any
 import grpc
 from api import API, equal, eventually, pages, refused
 from events import after_failover, after_switches, old_events
+from provisioning import changes_meanwhile, provisioning
 from tandem.admin.v1 import cluster_status_pb2, message_pb2
 
 BOTH = ["broker-a", "broker-b"]
@@ -180,8 +181,9 @@ def failover(api: API) -> None:
     master = await_health(api).master
     watch = api.WatchClusterStatus(interval={"nanos": 200_000_000})
     next(watch)
-    ask_harness("kill " + master)
-    eventually(lambda: sorted(api.CreateTopic(topic={"name": "after-failover"}).topic.brokers), BOTH)
+    with changes_meanwhile(api):
+        ask_harness("kill " + master)
+        eventually(lambda: sorted(api.CreateTopic(topic={"name": "after-failover"}).topic.brokers), BOTH)
     status = next(r.status for r in watch if r.status.brokers[0].master not in ("", master))
     equal(status.verdict, cluster_status_pb2.VERDICT_UNHEALTHY)
     assert any(f.subject.address == master and f.code and f.remedy for f in status.findings), status
@@ -213,7 +215,7 @@ def main(address: str, ca_file: str, secret: str, standby: str) -> None:
     with grpc.secure_channel(address, grpc.ssl_channel_credentials(Path(ca_file).read_bytes())) as channel:
         api = API(channel, "admin", secret)
         steps = [layout, topics, consumer_groups, messages, dead_letters, offsets, accounts, retirement, roles]
-        for step in [*steps, old_events, failover, partial_failure]:
+        for step in [*steps, provisioning, old_events, failover, partial_failure]:
             began = time.monotonic()
             step(api)
             print(f"{step.__name__}: {time.monotonic() - began:.1f} s", file=sys.stderr)

@@ -157,6 +157,9 @@ func (r *released) hasAccounts(processes int) {
 	t, ctx := r.t, r.t.Context()
 	r.agree(processes)
 	have := need(need(r.cluster.Rights(ctx))(t).List(ctx, ""))(t)
+	for _, account := range have {
+		account.RulesEtag = 0 // It is computed, not stored.
+	}
 	release.Same(t, "accounts", have, release.Stored[config.Account](t, r.from, "broker", "account"))
 	for _, try := range []struct {
 		account, secret, topic string

@@ -18,6 +18,9 @@ import (
 // accountsArrival bounds the wait for a change to reach this proxy. One that reads rights.file never gets it.
 const accountsArrival = 2 * time.Second
 
+var errNodeTooOld = errdefs.New(errdefs.FailedPrecondition, "NODE_TOO_OLD",
+	"the node that keeps the accounts is too old for this call").WithRemedy("upgrade all nodes first")
+
 // change makes one change in the caller's name, and reports whether it has made a difference. It fails with invalid
 // unless that is nil.
 func (s accountService) change(
@@ -36,6 +39,9 @@ func (s accountService) change(
 			return nil, err
 		}
 		done, err := r.Change(ctx, req)
+		if e := errdefs.As(err); e != nil && e.Field == "change" { // The node finds no change that it knows.
+			return nil, errNodeTooOld
+		}
 		if v := done.GetVersion(); err == nil && !validateOnly && s.AwaitAccounts != nil {
 			ctx, cancel := context.WithTimeout(ctx, accountsArrival)
 			defer cancel()
@@ -113,7 +119,7 @@ func expandAccountMask(a *config.Account, mask []string) []string {
 
 func accountUpdateOf(a *config.Account, paths []string) (*configsyncv1.UpdateAccount, error) {
 	const remedy = "name super, disabled, certificate_names, quota or a field of quota; " +
-		"GrantRights, RevokeRights and RotateSecret change the rest"
+		"SetRules and RotateSecret change the rest"
 	if paths = expandAccountMask(a, paths); len(paths) == 0 {
 		return nil, errdefs.Invalid("update_mask", "names nothing to change").WithRemedy(remedy)
 	}

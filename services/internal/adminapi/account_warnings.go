@@ -35,7 +35,7 @@ func (s accountService) keptRules(ctx context.Context, sent *config.Account, mas
 		return nil
 	}
 	return warning(warnRulesKept, "account.rules",
-		"the account %s keeps its rules; GrantRights and RevokeRights change them", sent.GetName())
+		"the account %s keeps its rules; SetRules replaces them", sent.GetName())
 }
 
 // ruleOf converts a rule that a node has accepted.

@@ -73,6 +73,8 @@ func TestAWrongChangeOfAnAccountNamesItsField(t *testing.T) {
 		{"RotateSecret", `name:"$"`, "secret"},
 		{"RotateSecret", `name:"$" secret:"s" finish:true`, "finish"},
 		{"RotateSecret", `name:"$" secret:"s" overlap{seconds:-1}`, "overlap"},
+		{"SetRules", "", "name"},
+		{"SetRules", `name:"$" rules{actions:"Pub"}`, "rules[0]"},
 		{"GrantRights", `name:"$"`, "rules"},
 		{"RevokeRights", `name:"$" rules{actions:"Pub"}`, "rules[0]"},
 	} {

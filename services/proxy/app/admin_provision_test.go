@@ -1,13 +1,18 @@
 package app
 
 import (
+	"errors"
+	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 func TestATeamResetsItsGroupInATopicThatItCannotChange(t *testing.T) {
@@ -66,4 +71,48 @@ func TestAValidatedChangeShowsTheEtagThatItWillGive(t *testing.T) {
 			t.Errorf("%v gives the etag %s, but validate_only has shown %s", c, got, promised)
 		}
 	}
+}
+
+func TestSimultaneousRunsLeaveTheRulesOfOne(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, "").node()
+	r.adminSays("CreateAccount", `account{name:"$" rules{resource:"Topic:old" actions:"Pub"}} secret:"s"`)
+	const runs = 4
+	request := func(round, run int) string {
+		const rule = `rules{resource:"%s:r%d-%d" actions:"Sub"} `
+		return `name:"$" ` + fmt.Sprintf(rule, "Topic", round, run) + fmt.Sprintf(rule, "Group", round, run)
+	}
+	for round := range 6 {
+		condition, wantWinners := "", runs
+		if round%2 == 1 {
+			condition, wantWinners = "if_etag:"+firstNumber("rules_etag", r.adminSays("GetAccount", `name:"$"`)), 1
+		}
+		answers, errs := route.AskAll([]int{0, 1, 2, 3}, func(run int) (string, error) {
+			return r.admin("SetRules", request(round, run)+condition)
+		})
+		stored, winners, remaining := r.adminSays("GetAccount", `name:"$"`), 0, -1
+		for run, err := range errs {
+			if err != nil {
+				if !errors.Is(err, rights.ErrRulesChanged) {
+					t.Errorf("round %d: %v", round, err)
+				}
+				continue
+			}
+			if winners++; firstNumber("rules_etag", answers[run]) == firstNumber("rules_etag", stored) {
+				remaining = run
+			}
+		}
+		own := fmt.Sprintf(":r%d-%d", round, remaining)
+		if winners != wantWinners || strings.Count(stored, own) != 2 || strings.Count(stored, "resource") != 2 {
+			t.Fatalf("round %d: %d runs have succeeded, and have left %s", round, winners, stored)
+		}
+		if again := r.adminSays("SetRules", request(round, remaining)+condition); strings.Contains(again, "changed") {
+			t.Errorf("round %d: a repeat says %s", round, again)
+		}
+	}
+	r.adminSays("SetRules", `name:"$" validate_only:true`, "changed")
+	r.adminSays("GetAccount", `name:"$"`, "resource")
+	r.adminSays("UpdateAccount", `account{name:"$" super:true}`)
+	r.adminWarns("SetRules", `name:"$"`, "STILL_ALLOWED", "changed")
+	r.adminFails("SetRules", `name:"$-unknown"`, "ACCOUNT_NOT_FOUND")
 }

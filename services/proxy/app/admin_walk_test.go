@@ -48,6 +48,7 @@ var plausibleRequests = map[string]string{
 	"WhoAmI": "", "CreateAccount": `account{name:"$-new" super:true} secret:"a secret"`, "GetAccount": `name:"$"`,
 	"ListAccounts": "", "UpdateAccount": `account{name:"$" super:true} update_mask{paths:"super"}`,
 	"RotateSecret": `name:"$" secret:"another secret"`, "DeleteAccount": `name:"$"`,
+	"SetRules":     `name:"$" rules{resource:"*" actions:"All"}`,
 	"GrantRights":  `name:"$" rules{resource:"*" actions:"All"}`,
 	"RevokeRights": `name:"$" rules{resource:"Topic:$" actions:"All"}`,
 	"ExplainRight": `name:"$" action:"Pub" resource:"Topic:$"`, "ListDenials": "",

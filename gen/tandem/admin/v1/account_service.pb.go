@@ -777,6 +777,142 @@ func (x *DeleteAccountResponse) GetWarnings() []*Warning {
 	return nil
 }
 
+type SetRulesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Required. The name of the account.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// All rules that the account is to have, at most one for each resource and policy. An empty list removes all rules.
+	Rules []*v1.Rule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
+	// If it is not 0, nothing is changed unless the account has this `rules_etag`. An account that has the new rules
+	// already counts as done, so a repeat succeeds.
+	IfEtag uint64 `protobuf:"fixed64,3,opt,name=if_etag,json=ifEtag,proto3" json:"if_etag,omitempty"`
+	// Checks the request, and changes nothing.
+	ValidateOnly  bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRulesRequest) Reset() {
+	*x = SetRulesRequest{}
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRulesRequest) ProtoMessage() {}
+
+func (x *SetRulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRulesRequest.ProtoReflect.Descriptor instead.
+func (*SetRulesRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SetRulesRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetRulesRequest) GetRules() []*v1.Rule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *SetRulesRequest) GetIfEtag() uint64 {
+	if x != nil {
+		return x.IfEtag
+	}
+	return 0
+}
+
+func (x *SetRulesRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+type SetRulesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False if the account already had these rules.
+	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	// The etag of the new rules.
+	RulesEtag uint64 `protobuf:"fixed64,2,opt,name=rules_etag,json=rulesEtag,proto3" json:"rules_etag,omitempty"`
+	// Warnings with the code STILL_ALLOWED.
+	Warnings      []*Warning `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRulesResponse) Reset() {
+	*x = SetRulesResponse{}
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRulesResponse) ProtoMessage() {}
+
+func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
+func (*SetRulesResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SetRulesResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *SetRulesResponse) GetRulesEtag() uint64 {
+	if x != nil {
+		return x.RulesEtag
+	}
+	return 0
+}
+
+func (x *SetRulesResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type GrantRightsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Required. The name of the account.
@@ -791,7 +927,7 @@ type GrantRightsRequest struct {
 
 func (x *GrantRightsRequest) Reset() {
 	*x = GrantRightsRequest{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[14]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -803,7 +939,7 @@ func (x *GrantRightsRequest) String() string {
 func (*GrantRightsRequest) ProtoMessage() {}
 
 func (x *GrantRightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[14]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -816,7 +952,7 @@ func (x *GrantRightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightsRequest.ProtoReflect.Descriptor instead.
 func (*GrantRightsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GrantRightsRequest) GetName() string {
@@ -850,7 +986,7 @@ type GrantRightsResponse struct {
 
 func (x *GrantRightsResponse) Reset() {
 	*x = GrantRightsResponse{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[15]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +998,7 @@ func (x *GrantRightsResponse) String() string {
 func (*GrantRightsResponse) ProtoMessage() {}
 
 func (x *GrantRightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[15]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +1011,7 @@ func (x *GrantRightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightsResponse.ProtoReflect.Descriptor instead.
 func (*GrantRightsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GrantRightsResponse) GetChanged() bool {
@@ -901,7 +1037,7 @@ type RevokeRightsRequest struct {
 
 func (x *RevokeRightsRequest) Reset() {
 	*x = RevokeRightsRequest{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[16]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1049,7 @@ func (x *RevokeRightsRequest) String() string {
 func (*RevokeRightsRequest) ProtoMessage() {}
 
 func (x *RevokeRightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[16]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1062,7 @@ func (x *RevokeRightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightsRequest.ProtoReflect.Descriptor instead.
 func (*RevokeRightsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RevokeRightsRequest) GetName() string {
@@ -969,7 +1105,7 @@ type RevokeRightsResponse struct {
 
 func (x *RevokeRightsResponse) Reset() {
 	*x = RevokeRightsResponse{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[17]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1117,7 @@ func (x *RevokeRightsResponse) String() string {
 func (*RevokeRightsResponse) ProtoMessage() {}
 
 func (x *RevokeRightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[17]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1130,7 @@ func (x *RevokeRightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightsResponse.ProtoReflect.Descriptor instead.
 func (*RevokeRightsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RevokeRightsResponse) GetChanged() bool {
@@ -1027,7 +1163,7 @@ type ExplainRightRequest struct {
 
 func (x *ExplainRightRequest) Reset() {
 	*x = ExplainRightRequest{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[18]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1175,7 @@ func (x *ExplainRightRequest) String() string {
 func (*ExplainRightRequest) ProtoMessage() {}
 
 func (x *ExplainRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[18]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1188,7 @@ func (x *ExplainRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRightRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRightRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExplainRightRequest) GetName() string {
@@ -1101,7 +1237,7 @@ type ExplainRightResponse struct {
 
 func (x *ExplainRightResponse) Reset() {
 	*x = ExplainRightResponse{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[19]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1249,7 @@ func (x *ExplainRightResponse) String() string {
 func (*ExplainRightResponse) ProtoMessage() {}
 
 func (x *ExplainRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[19]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1262,7 @@ func (x *ExplainRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRightResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRightResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExplainRightResponse) GetAllowed() bool {
@@ -1176,7 +1312,7 @@ type ListDenialsRequest struct {
 
 func (x *ListDenialsRequest) Reset() {
 	*x = ListDenialsRequest{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[20]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1324,7 @@ func (x *ListDenialsRequest) String() string {
 func (*ListDenialsRequest) ProtoMessage() {}
 
 func (x *ListDenialsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[20]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1337,7 @@ func (x *ListDenialsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDenialsRequest.ProtoReflect.Descriptor instead.
 func (*ListDenialsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListDenialsRequest) GetBroker() string {
@@ -1234,7 +1370,7 @@ type ListDenialsResponse struct {
 
 func (x *ListDenialsResponse) Reset() {
 	*x = ListDenialsResponse{}
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[21]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1246,7 +1382,7 @@ func (x *ListDenialsResponse) String() string {
 func (*ListDenialsResponse) ProtoMessage() {}
 
 func (x *ListDenialsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[21]
+	mi := &file_tandem_admin_v1_account_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1259,7 +1395,7 @@ func (x *ListDenialsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDenialsResponse.ProtoReflect.Descriptor instead.
 func (*ListDenialsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_admin_v1_account_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListDenialsResponse) GetDenials() []*v11.Denial {
@@ -1337,7 +1473,17 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x02 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"g\n" +
 	"\x15DeleteAccountResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x124\n" +
-	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\x91\x01\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\xad\x01\n" +
+	"\x0fSetRulesRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x126\n" +
+	"\x05rules\x18\x02 \x03(\v2\x1a.tandem.configsync.v1.RuleB\x04\xe2A\x01\x01R\x05rules\x12\x1d\n" +
+	"\aif_etag\x18\x03 \x01(\x06B\x04\xe2A\x01\x01R\x06ifEtag\x12)\n" +
+	"\rvalidate_only\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"\x81\x01\n" +
+	"\x10SetRulesResponse\x12\x18\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x12\x1d\n" +
+	"\n" +
+	"rules_etag\x18\x02 \x01(\x06R\trulesEtag\x124\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\x91\x01\n" +
 	"\x12GrantRightsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x126\n" +
 	"\x05rules\x18\x02 \x03(\v2\x1a.tandem.configsync.v1.RuleB\x04\xe2A\x01\x02R\x05rules\x12)\n" +
@@ -1370,7 +1516,8 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\adenials\x18\x01 \x03(\v2\x17.tandem.authz.v1.DenialR\adenials\x12'\n" +
 	"\x0fomitted_denials\x18\x02 \x01(\x05R\x0eomittedDenials\x12\x1a\n" +
 	"\bcommands\x18\x03 \x03(\tR\bcommands\x12;\n" +
-	"\bfindings\x18\x04 \x03(\v2\x1f.tandem.admin.v1.ClusterFindingR\bfindings2\xfd\t\n" +
+	"\bfindings\x18\x04 \x03(\v2\x1f.tandem.admin.v1.ClusterFindingR\bfindings2\xe1\n" +
+	"\n" +
 	"\x0eAccountService\x12^\n" +
 	"\x06WhoAmI\x12\x1e.tandem.admin.v1.WhoAmIRequest\x1a\x1f.tandem.admin.v1.WhoAmIResponse\"\x13\x92\xf5\x18\x0faccount; strict\x12q\n" +
 	"\rCreateAccount\x12%.tandem.admin.v1.CreateAccountRequest\x1a&.tandem.admin.v1.CreateAccountResponse\"\x11\x92\xf5\x18\rsuper; strict\x12h\n" +
@@ -1379,7 +1526,8 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\fListAccounts\x12$.tandem.admin.v1.ListAccountsRequest\x1a%.tandem.admin.v1.ListAccountsResponse\"\x11\x92\xf5\x18\rsuper; strict\x12q\n" +
 	"\rUpdateAccount\x12%.tandem.admin.v1.UpdateAccountRequest\x1a&.tandem.admin.v1.UpdateAccountResponse\"\x11\x92\xf5\x18\rsuper; strict\x12n\n" +
 	"\fRotateSecret\x12$.tandem.admin.v1.RotateSecretRequest\x1a%.tandem.admin.v1.RotateSecretResponse\"\x11\x92\xf5\x18\rsuper; strict\x12q\n" +
-	"\rDeleteAccount\x12%.tandem.admin.v1.DeleteAccountRequest\x1a&.tandem.admin.v1.DeleteAccountResponse\"\x11\x92\xf5\x18\rsuper; strict\x12k\n" +
+	"\rDeleteAccount\x12%.tandem.admin.v1.DeleteAccountRequest\x1a&.tandem.admin.v1.DeleteAccountResponse\"\x11\x92\xf5\x18\rsuper; strict\x12b\n" +
+	"\bSetRules\x12 .tandem.admin.v1.SetRulesRequest\x1a!.tandem.admin.v1.SetRulesResponse\"\x11\x92\xf5\x18\rsuper; strict\x12k\n" +
 	"\vGrantRights\x12#.tandem.admin.v1.GrantRightsRequest\x1a$.tandem.admin.v1.GrantRightsResponse\"\x11\x92\xf5\x18\rsuper; strict\x12n\n" +
 	"\fRevokeRights\x12$.tandem.admin.v1.RevokeRightsRequest\x1a%.tandem.admin.v1.RevokeRightsResponse\"\x11\x92\xf5\x18\rsuper; strict\x12\x9d\x01\n" +
 	"\fExplainRight\x12$.tandem.admin.v1.ExplainRightRequest\x1a%.tandem.admin.v1.ExplainRightResponse\"@\x92\xf5\x18<account; strict; handler: Super to ask about another account\x12k\n" +
@@ -1397,7 +1545,7 @@ func file_tandem_admin_v1_account_service_proto_rawDescGZIP() []byte {
 	return file_tandem_admin_v1_account_service_proto_rawDescData
 }
 
-var file_tandem_admin_v1_account_service_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_tandem_admin_v1_account_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tandem_admin_v1_account_service_proto_goTypes = []any{
 	(*WhoAmIRequest)(nil),         // 0: tandem.admin.v1.WhoAmIRequest
 	(*WhoAmIResponse)(nil),        // 1: tandem.admin.v1.WhoAmIResponse
@@ -1413,66 +1561,72 @@ var file_tandem_admin_v1_account_service_proto_goTypes = []any{
 	(*RotateSecretResponse)(nil),  // 11: tandem.admin.v1.RotateSecretResponse
 	(*DeleteAccountRequest)(nil),  // 12: tandem.admin.v1.DeleteAccountRequest
 	(*DeleteAccountResponse)(nil), // 13: tandem.admin.v1.DeleteAccountResponse
-	(*GrantRightsRequest)(nil),    // 14: tandem.admin.v1.GrantRightsRequest
-	(*GrantRightsResponse)(nil),   // 15: tandem.admin.v1.GrantRightsResponse
-	(*RevokeRightsRequest)(nil),   // 16: tandem.admin.v1.RevokeRightsRequest
-	(*RevokeRightsResponse)(nil),  // 17: tandem.admin.v1.RevokeRightsResponse
-	(*ExplainRightRequest)(nil),   // 18: tandem.admin.v1.ExplainRightRequest
-	(*ExplainRightResponse)(nil),  // 19: tandem.admin.v1.ExplainRightResponse
-	(*ListDenialsRequest)(nil),    // 20: tandem.admin.v1.ListDenialsRequest
-	(*ListDenialsResponse)(nil),   // 21: tandem.admin.v1.ListDenialsResponse
-	(*v1.Account)(nil),            // 22: tandem.configsync.v1.Account
-	(*fieldmaskpb.FieldMask)(nil), // 23: google.protobuf.FieldMask
-	(*Warning)(nil),               // 24: tandem.admin.v1.Warning
-	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
-	(*v1.Rule)(nil),               // 26: tandem.configsync.v1.Rule
-	(*v11.Denial)(nil),            // 27: tandem.authz.v1.Denial
-	(*ClusterFinding)(nil),        // 28: tandem.admin.v1.ClusterFinding
+	(*SetRulesRequest)(nil),       // 14: tandem.admin.v1.SetRulesRequest
+	(*SetRulesResponse)(nil),      // 15: tandem.admin.v1.SetRulesResponse
+	(*GrantRightsRequest)(nil),    // 16: tandem.admin.v1.GrantRightsRequest
+	(*GrantRightsResponse)(nil),   // 17: tandem.admin.v1.GrantRightsResponse
+	(*RevokeRightsRequest)(nil),   // 18: tandem.admin.v1.RevokeRightsRequest
+	(*RevokeRightsResponse)(nil),  // 19: tandem.admin.v1.RevokeRightsResponse
+	(*ExplainRightRequest)(nil),   // 20: tandem.admin.v1.ExplainRightRequest
+	(*ExplainRightResponse)(nil),  // 21: tandem.admin.v1.ExplainRightResponse
+	(*ListDenialsRequest)(nil),    // 22: tandem.admin.v1.ListDenialsRequest
+	(*ListDenialsResponse)(nil),   // 23: tandem.admin.v1.ListDenialsResponse
+	(*v1.Account)(nil),            // 24: tandem.configsync.v1.Account
+	(*fieldmaskpb.FieldMask)(nil), // 25: google.protobuf.FieldMask
+	(*Warning)(nil),               // 26: tandem.admin.v1.Warning
+	(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
+	(*v1.Rule)(nil),               // 28: tandem.configsync.v1.Rule
+	(*v11.Denial)(nil),            // 29: tandem.authz.v1.Denial
+	(*ClusterFinding)(nil),        // 30: tandem.admin.v1.ClusterFinding
 }
 var file_tandem_admin_v1_account_service_proto_depIdxs = []int32{
-	22, // 0: tandem.admin.v1.WhoAmIResponse.account:type_name -> tandem.configsync.v1.Account
-	22, // 1: tandem.admin.v1.CreateAccountRequest.account:type_name -> tandem.configsync.v1.Account
-	22, // 2: tandem.admin.v1.GetAccountResponse.account:type_name -> tandem.configsync.v1.Account
-	22, // 3: tandem.admin.v1.ListAccountsResponse.accounts:type_name -> tandem.configsync.v1.Account
-	22, // 4: tandem.admin.v1.UpdateAccountRequest.account:type_name -> tandem.configsync.v1.Account
-	23, // 5: tandem.admin.v1.UpdateAccountRequest.update_mask:type_name -> google.protobuf.FieldMask
-	24, // 6: tandem.admin.v1.UpdateAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
-	25, // 7: tandem.admin.v1.RotateSecretRequest.overlap:type_name -> google.protobuf.Duration
-	24, // 8: tandem.admin.v1.DeleteAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
-	26, // 9: tandem.admin.v1.GrantRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
-	26, // 10: tandem.admin.v1.RevokeRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
-	24, // 11: tandem.admin.v1.RevokeRightsResponse.warnings:type_name -> tandem.admin.v1.Warning
-	26, // 12: tandem.admin.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
-	25, // 13: tandem.admin.v1.ListDenialsRequest.max_age:type_name -> google.protobuf.Duration
-	27, // 14: tandem.admin.v1.ListDenialsResponse.denials:type_name -> tandem.authz.v1.Denial
-	28, // 15: tandem.admin.v1.ListDenialsResponse.findings:type_name -> tandem.admin.v1.ClusterFinding
-	0,  // 16: tandem.admin.v1.AccountService.WhoAmI:input_type -> tandem.admin.v1.WhoAmIRequest
-	2,  // 17: tandem.admin.v1.AccountService.CreateAccount:input_type -> tandem.admin.v1.CreateAccountRequest
-	4,  // 18: tandem.admin.v1.AccountService.GetAccount:input_type -> tandem.admin.v1.GetAccountRequest
-	6,  // 19: tandem.admin.v1.AccountService.ListAccounts:input_type -> tandem.admin.v1.ListAccountsRequest
-	8,  // 20: tandem.admin.v1.AccountService.UpdateAccount:input_type -> tandem.admin.v1.UpdateAccountRequest
-	10, // 21: tandem.admin.v1.AccountService.RotateSecret:input_type -> tandem.admin.v1.RotateSecretRequest
-	12, // 22: tandem.admin.v1.AccountService.DeleteAccount:input_type -> tandem.admin.v1.DeleteAccountRequest
-	14, // 23: tandem.admin.v1.AccountService.GrantRights:input_type -> tandem.admin.v1.GrantRightsRequest
-	16, // 24: tandem.admin.v1.AccountService.RevokeRights:input_type -> tandem.admin.v1.RevokeRightsRequest
-	18, // 25: tandem.admin.v1.AccountService.ExplainRight:input_type -> tandem.admin.v1.ExplainRightRequest
-	20, // 26: tandem.admin.v1.AccountService.ListDenials:input_type -> tandem.admin.v1.ListDenialsRequest
-	1,  // 27: tandem.admin.v1.AccountService.WhoAmI:output_type -> tandem.admin.v1.WhoAmIResponse
-	3,  // 28: tandem.admin.v1.AccountService.CreateAccount:output_type -> tandem.admin.v1.CreateAccountResponse
-	5,  // 29: tandem.admin.v1.AccountService.GetAccount:output_type -> tandem.admin.v1.GetAccountResponse
-	7,  // 30: tandem.admin.v1.AccountService.ListAccounts:output_type -> tandem.admin.v1.ListAccountsResponse
-	9,  // 31: tandem.admin.v1.AccountService.UpdateAccount:output_type -> tandem.admin.v1.UpdateAccountResponse
-	11, // 32: tandem.admin.v1.AccountService.RotateSecret:output_type -> tandem.admin.v1.RotateSecretResponse
-	13, // 33: tandem.admin.v1.AccountService.DeleteAccount:output_type -> tandem.admin.v1.DeleteAccountResponse
-	15, // 34: tandem.admin.v1.AccountService.GrantRights:output_type -> tandem.admin.v1.GrantRightsResponse
-	17, // 35: tandem.admin.v1.AccountService.RevokeRights:output_type -> tandem.admin.v1.RevokeRightsResponse
-	19, // 36: tandem.admin.v1.AccountService.ExplainRight:output_type -> tandem.admin.v1.ExplainRightResponse
-	21, // 37: tandem.admin.v1.AccountService.ListDenials:output_type -> tandem.admin.v1.ListDenialsResponse
-	27, // [27:38] is the sub-list for method output_type
-	16, // [16:27] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	24, // 0: tandem.admin.v1.WhoAmIResponse.account:type_name -> tandem.configsync.v1.Account
+	24, // 1: tandem.admin.v1.CreateAccountRequest.account:type_name -> tandem.configsync.v1.Account
+	24, // 2: tandem.admin.v1.GetAccountResponse.account:type_name -> tandem.configsync.v1.Account
+	24, // 3: tandem.admin.v1.ListAccountsResponse.accounts:type_name -> tandem.configsync.v1.Account
+	24, // 4: tandem.admin.v1.UpdateAccountRequest.account:type_name -> tandem.configsync.v1.Account
+	25, // 5: tandem.admin.v1.UpdateAccountRequest.update_mask:type_name -> google.protobuf.FieldMask
+	26, // 6: tandem.admin.v1.UpdateAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
+	27, // 7: tandem.admin.v1.RotateSecretRequest.overlap:type_name -> google.protobuf.Duration
+	26, // 8: tandem.admin.v1.DeleteAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
+	28, // 9: tandem.admin.v1.SetRulesRequest.rules:type_name -> tandem.configsync.v1.Rule
+	26, // 10: tandem.admin.v1.SetRulesResponse.warnings:type_name -> tandem.admin.v1.Warning
+	28, // 11: tandem.admin.v1.GrantRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
+	28, // 12: tandem.admin.v1.RevokeRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
+	26, // 13: tandem.admin.v1.RevokeRightsResponse.warnings:type_name -> tandem.admin.v1.Warning
+	28, // 14: tandem.admin.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
+	27, // 15: tandem.admin.v1.ListDenialsRequest.max_age:type_name -> google.protobuf.Duration
+	29, // 16: tandem.admin.v1.ListDenialsResponse.denials:type_name -> tandem.authz.v1.Denial
+	30, // 17: tandem.admin.v1.ListDenialsResponse.findings:type_name -> tandem.admin.v1.ClusterFinding
+	0,  // 18: tandem.admin.v1.AccountService.WhoAmI:input_type -> tandem.admin.v1.WhoAmIRequest
+	2,  // 19: tandem.admin.v1.AccountService.CreateAccount:input_type -> tandem.admin.v1.CreateAccountRequest
+	4,  // 20: tandem.admin.v1.AccountService.GetAccount:input_type -> tandem.admin.v1.GetAccountRequest
+	6,  // 21: tandem.admin.v1.AccountService.ListAccounts:input_type -> tandem.admin.v1.ListAccountsRequest
+	8,  // 22: tandem.admin.v1.AccountService.UpdateAccount:input_type -> tandem.admin.v1.UpdateAccountRequest
+	10, // 23: tandem.admin.v1.AccountService.RotateSecret:input_type -> tandem.admin.v1.RotateSecretRequest
+	12, // 24: tandem.admin.v1.AccountService.DeleteAccount:input_type -> tandem.admin.v1.DeleteAccountRequest
+	14, // 25: tandem.admin.v1.AccountService.SetRules:input_type -> tandem.admin.v1.SetRulesRequest
+	16, // 26: tandem.admin.v1.AccountService.GrantRights:input_type -> tandem.admin.v1.GrantRightsRequest
+	18, // 27: tandem.admin.v1.AccountService.RevokeRights:input_type -> tandem.admin.v1.RevokeRightsRequest
+	20, // 28: tandem.admin.v1.AccountService.ExplainRight:input_type -> tandem.admin.v1.ExplainRightRequest
+	22, // 29: tandem.admin.v1.AccountService.ListDenials:input_type -> tandem.admin.v1.ListDenialsRequest
+	1,  // 30: tandem.admin.v1.AccountService.WhoAmI:output_type -> tandem.admin.v1.WhoAmIResponse
+	3,  // 31: tandem.admin.v1.AccountService.CreateAccount:output_type -> tandem.admin.v1.CreateAccountResponse
+	5,  // 32: tandem.admin.v1.AccountService.GetAccount:output_type -> tandem.admin.v1.GetAccountResponse
+	7,  // 33: tandem.admin.v1.AccountService.ListAccounts:output_type -> tandem.admin.v1.ListAccountsResponse
+	9,  // 34: tandem.admin.v1.AccountService.UpdateAccount:output_type -> tandem.admin.v1.UpdateAccountResponse
+	11, // 35: tandem.admin.v1.AccountService.RotateSecret:output_type -> tandem.admin.v1.RotateSecretResponse
+	13, // 36: tandem.admin.v1.AccountService.DeleteAccount:output_type -> tandem.admin.v1.DeleteAccountResponse
+	15, // 37: tandem.admin.v1.AccountService.SetRules:output_type -> tandem.admin.v1.SetRulesResponse
+	17, // 38: tandem.admin.v1.AccountService.GrantRights:output_type -> tandem.admin.v1.GrantRightsResponse
+	19, // 39: tandem.admin.v1.AccountService.RevokeRights:output_type -> tandem.admin.v1.RevokeRightsResponse
+	21, // 40: tandem.admin.v1.AccountService.ExplainRight:output_type -> tandem.admin.v1.ExplainRightResponse
+	23, // 41: tandem.admin.v1.AccountService.ListDenials:output_type -> tandem.admin.v1.ListDenialsResponse
+	30, // [30:42] is the sub-list for method output_type
+	18, // [18:30] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_account_service_proto_init() }
@@ -1488,7 +1642,7 @@ func file_tandem_admin_v1_account_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_admin_v1_account_service_proto_rawDesc), len(file_tandem_admin_v1_account_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

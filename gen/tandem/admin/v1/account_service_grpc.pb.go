@@ -26,6 +26,7 @@ const (
 	AccountService_UpdateAccount_FullMethodName = "/tandem.admin.v1.AccountService/UpdateAccount"
 	AccountService_RotateSecret_FullMethodName  = "/tandem.admin.v1.AccountService/RotateSecret"
 	AccountService_DeleteAccount_FullMethodName = "/tandem.admin.v1.AccountService/DeleteAccount"
+	AccountService_SetRules_FullMethodName      = "/tandem.admin.v1.AccountService/SetRules"
 	AccountService_GrantRights_FullMethodName   = "/tandem.admin.v1.AccountService/GrantRights"
 	AccountService_RevokeRights_FullMethodName  = "/tandem.admin.v1.AccountService/RevokeRights"
 	AccountService_ExplainRight_FullMethodName  = "/tandem.admin.v1.AccountService/ExplainRight"
@@ -58,6 +59,10 @@ type AccountServiceClient interface {
 	// DeleteAccount removes an account with its rules, and ends its open streams. An unknown account is no error. It fails
 	// with LAST_ADMIN if no enabled Super account would be left.
 	DeleteAccount(ctx context.Context, in *DeleteAccountRequest, opts ...grpc.CallOption) (*DeleteAccountResponse, error)
+	// SetRules replaces all rules of an account in one step, also those that deny. Of two simultaneous calls, the rules
+	// of one remain. It fails with ACCOUNT_NOT_FOUND, with DENIAL_WITHOUT_EFFECT, and with PRECONDITION_FAILED if
+	// `if_etag` does not match.
+	SetRules(ctx context.Context, in *SetRulesRequest, opts ...grpc.CallOption) (*SetRulesResponse, error)
 	// GrantRights adds the actions of each rule to the account's rule on the same resource. It fails with
 	// ACCOUNT_NOT_FOUND, with DENIAL_WITHOUT_EFFECT, and with RULE_CONFLICT if that rule has another decision or other
 	// source addresses.
@@ -150,6 +155,16 @@ func (c *accountServiceClient) DeleteAccount(ctx context.Context, in *DeleteAcco
 	return out, nil
 }
 
+func (c *accountServiceClient) SetRules(ctx context.Context, in *SetRulesRequest, opts ...grpc.CallOption) (*SetRulesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetRulesResponse)
+	err := c.cc.Invoke(ctx, AccountService_SetRules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *accountServiceClient) GrantRights(ctx context.Context, in *GrantRightsRequest, opts ...grpc.CallOption) (*GrantRightsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GrantRightsResponse)
@@ -216,6 +231,10 @@ type AccountServiceServer interface {
 	// DeleteAccount removes an account with its rules, and ends its open streams. An unknown account is no error. It fails
 	// with LAST_ADMIN if no enabled Super account would be left.
 	DeleteAccount(context.Context, *DeleteAccountRequest) (*DeleteAccountResponse, error)
+	// SetRules replaces all rules of an account in one step, also those that deny. Of two simultaneous calls, the rules
+	// of one remain. It fails with ACCOUNT_NOT_FOUND, with DENIAL_WITHOUT_EFFECT, and with PRECONDITION_FAILED if
+	// `if_etag` does not match.
+	SetRules(context.Context, *SetRulesRequest) (*SetRulesResponse, error)
 	// GrantRights adds the actions of each rule to the account's rule on the same resource. It fails with
 	// ACCOUNT_NOT_FOUND, with DENIAL_WITHOUT_EFFECT, and with RULE_CONFLICT if that rule has another decision or other
 	// source addresses.
@@ -258,6 +277,9 @@ func (UnimplementedAccountServiceServer) RotateSecret(context.Context, *RotateSe
 }
 func (UnimplementedAccountServiceServer) DeleteAccount(context.Context, *DeleteAccountRequest) (*DeleteAccountResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteAccount not implemented")
+}
+func (UnimplementedAccountServiceServer) SetRules(context.Context, *SetRulesRequest) (*SetRulesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetRules not implemented")
 }
 func (UnimplementedAccountServiceServer) GrantRights(context.Context, *GrantRightsRequest) (*GrantRightsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GrantRights not implemented")
@@ -418,6 +440,24 @@ func _AccountService_DeleteAccount_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AccountService_SetRules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetRulesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccountServiceServer).SetRules(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AccountService_SetRules_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccountServiceServer).SetRules(ctx, req.(*SetRulesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AccountService_GrantRights_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GrantRightsRequest)
 	if err := dec(in); err != nil {
@@ -524,6 +564,10 @@ var AccountService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteAccount",
 			Handler:    _AccountService_DeleteAccount_Handler,
+		},
+		{
+			MethodName: "SetRules",
+			Handler:    _AccountService_SetRules_Handler,
 		},
 		{
 			MethodName: "GrantRights",

@@ -102,8 +102,10 @@ type Account struct {
 	HasSecret           bool                   `protobuf:"varint,7,opt,name=has_secret,json=hasSecret,proto3" json:"has_secret,omitempty"`
 	HasPreviousSecret   bool                   `protobuf:"varint,8,opt,name=has_previous_secret,json=hasPreviousSecret,proto3" json:"has_previous_secret,omitempty"`
 	PreviousSecretUntil *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=previous_secret_until,json=previousSecretUntil,proto3" json:"previous_secret_until,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// In answers: a checksum of the rules, for `if_etag`. It does not depend on their order, and is never 0.
+	RulesEtag     uint64 `protobuf:"fixed64,10,opt,name=rules_etag,json=rulesEtag,proto3" json:"rules_etag,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Account) Reset() {
@@ -197,6 +199,13 @@ func (x *Account) GetPreviousSecretUntil() *timestamppb.Timestamp {
 		return x.PreviousSecretUntil
 	}
 	return nil
+}
+
+func (x *Account) GetRulesEtag() uint64 {
+	if x != nil {
+		return x.RulesEtag
+	}
+	return 0
 }
 
 // Quota bounds what an account does in a second, in each process where it enters. 0: no bound.
@@ -595,6 +604,7 @@ type RightsChange struct {
 	//	*RightsChange_PutRules
 	//	*RightsChange_Grant
 	//	*RightsChange_Revoke
+	//	*RightsChange_SetRules
 	Change        isRightsChange_Change `protobuf_oneof:"change"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -707,6 +717,15 @@ func (x *RightsChange) GetRevoke() *Rules {
 	return nil
 }
 
+func (x *RightsChange) GetSetRules() *SetRules {
+	if x != nil {
+		if x, ok := x.Change.(*RightsChange_SetRules); ok {
+			return x.SetRules
+		}
+	}
+	return nil
+}
+
 type isRightsChange_Change interface {
 	isRightsChange_Change()
 }
@@ -745,6 +764,10 @@ type RightsChange_Revoke struct {
 	Revoke *Rules `protobuf:"bytes,8,opt,name=revoke,proto3,oneof"`
 }
 
+type RightsChange_SetRules struct {
+	SetRules *SetRules `protobuf:"bytes,9,opt,name=set_rules,json=setRules,proto3,oneof"`
+}
+
 func (*RightsChange_Create) isRightsChange_Change() {}
 
 func (*RightsChange_Update) isRightsChange_Change() {}
@@ -758,6 +781,63 @@ func (*RightsChange_PutRules) isRightsChange_Change() {}
 func (*RightsChange_Grant) isRightsChange_Change() {}
 
 func (*RightsChange_Revoke) isRightsChange_Change() {}
+
+func (*RightsChange_SetRules) isRightsChange_Change() {}
+
+// SetRules replaces all rules of an account, also those that deny.
+type SetRules struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rules []*Rule                `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	// If it is not 0, the change fails with PRECONDITION_FAILED unless the account has this rules_etag, or has the new
+	// rules already.
+	IfEtag        uint64 `protobuf:"fixed64,2,opt,name=if_etag,json=ifEtag,proto3" json:"if_etag,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRules) Reset() {
+	*x = SetRules{}
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRules) ProtoMessage() {}
+
+func (x *SetRules) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
+func (*SetRules) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SetRules) GetRules() []*Rule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *SetRules) GetIfEtag() uint64 {
+	if x != nil {
+		return x.IfEtag
+	}
+	return 0
+}
 
 // CreateAccount adds an account. One that exists is ALREADY_EXISTS, unless it has this secret and these settings.
 type CreateAccount struct {
@@ -774,7 +854,7 @@ type CreateAccount struct {
 
 func (x *CreateAccount) Reset() {
 	*x = CreateAccount{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -786,7 +866,7 @@ func (x *CreateAccount) String() string {
 func (*CreateAccount) ProtoMessage() {}
 
 func (x *CreateAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -799,7 +879,7 @@ func (x *CreateAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAccount.ProtoReflect.Descriptor instead.
 func (*CreateAccount) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateAccount) GetAccount() *Account {
@@ -838,7 +918,7 @@ type UpdateAccount struct {
 
 func (x *UpdateAccount) Reset() {
 	*x = UpdateAccount{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +930,7 @@ func (x *UpdateAccount) String() string {
 func (*UpdateAccount) ProtoMessage() {}
 
 func (x *UpdateAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +943,7 @@ func (x *UpdateAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAccount.ProtoReflect.Descriptor instead.
 func (*UpdateAccount) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateAccount) GetSuper() bool {
@@ -917,7 +997,7 @@ type CertificateNames struct {
 
 func (x *CertificateNames) Reset() {
 	*x = CertificateNames{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1009,7 @@ func (x *CertificateNames) String() string {
 func (*CertificateNames) ProtoMessage() {}
 
 func (x *CertificateNames) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1022,7 @@ func (x *CertificateNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNames.ProtoReflect.Descriptor instead.
 func (*CertificateNames) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CertificateNames) GetNames() []string {
@@ -961,7 +1041,7 @@ type DeleteAccount struct {
 
 func (x *DeleteAccount) Reset() {
 	*x = DeleteAccount{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1053,7 @@ func (x *DeleteAccount) String() string {
 func (*DeleteAccount) ProtoMessage() {}
 
 func (x *DeleteAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1066,7 @@ func (x *DeleteAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAccount.ProtoReflect.Descriptor instead.
 func (*DeleteAccount) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{14}
 }
 
 // SetSecret replaces a secret.
@@ -1004,7 +1084,7 @@ type SetSecret struct {
 
 func (x *SetSecret) Reset() {
 	*x = SetSecret{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1096,7 @@ func (x *SetSecret) String() string {
 func (*SetSecret) ProtoMessage() {}
 
 func (x *SetSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1109,7 @@ func (x *SetSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSecret.ProtoReflect.Descriptor instead.
 func (*SetSecret) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetSecret) GetSecret() string {
@@ -1064,7 +1144,7 @@ type Rules struct {
 
 func (x *Rules) Reset() {
 	*x = Rules{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1156,7 @@ func (x *Rules) String() string {
 func (*Rules) ProtoMessage() {}
 
 func (x *Rules) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1169,7 @@ func (x *Rules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rules.ProtoReflect.Descriptor instead.
 func (*Rules) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Rules) GetRules() []*Rule {
@@ -1121,7 +1201,7 @@ type ChangeRightsRequest struct {
 
 func (x *ChangeRightsRequest) Reset() {
 	*x = ChangeRightsRequest{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1213,7 @@ func (x *ChangeRightsRequest) String() string {
 func (*ChangeRightsRequest) ProtoMessage() {}
 
 func (x *ChangeRightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1226,7 @@ func (x *ChangeRightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRightsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeRightsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ChangeRightsRequest) GetChanges() []*RightsChange {
@@ -1188,7 +1268,7 @@ type ChangeRightsResponse struct {
 
 func (x *ChangeRightsResponse) Reset() {
 	*x = ChangeRightsResponse{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1280,7 @@ func (x *ChangeRightsResponse) String() string {
 func (*ChangeRightsResponse) ProtoMessage() {}
 
 func (x *ChangeRightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1293,7 @@ func (x *ChangeRightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRightsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeRightsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChangeRightsResponse) GetVersion() *RightsVersion {
@@ -1245,7 +1325,7 @@ type ExplainRightRequest struct {
 
 func (x *ExplainRightRequest) Reset() {
 	*x = ExplainRightRequest{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1337,7 @@ func (x *ExplainRightRequest) String() string {
 func (*ExplainRightRequest) ProtoMessage() {}
 
 func (x *ExplainRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1350,7 @@ func (x *ExplainRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRightRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRightRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExplainRightRequest) GetAccount() string {
@@ -1318,7 +1398,7 @@ type ExplainRightResponse struct {
 
 func (x *ExplainRightResponse) Reset() {
 	*x = ExplainRightResponse{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1410,7 @@ func (x *ExplainRightResponse) String() string {
 func (*ExplainRightResponse) ProtoMessage() {}
 
 func (x *ExplainRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1423,7 @@ func (x *ExplainRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRightResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRightResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExplainRightResponse) GetAccount() string {
@@ -1396,7 +1476,7 @@ type ExportRightsRequest struct {
 
 func (x *ExportRightsRequest) Reset() {
 	*x = ExportRightsRequest{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1488,7 @@ func (x *ExportRightsRequest) String() string {
 func (*ExportRightsRequest) ProtoMessage() {}
 
 func (x *ExportRightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1501,7 @@ func (x *ExportRightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRightsRequest.ProtoReflect.Descriptor instead.
 func (*ExportRightsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{21}
 }
 
 type ExportRightsResponse struct {
@@ -1434,7 +1514,7 @@ type ExportRightsResponse struct {
 
 func (x *ExportRightsResponse) Reset() {
 	*x = ExportRightsResponse{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1526,7 @@ func (x *ExportRightsResponse) String() string {
 func (*ExportRightsResponse) ProtoMessage() {}
 
 func (x *ExportRightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1539,7 @@ func (x *ExportRightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRightsResponse.ProtoReflect.Descriptor instead.
 func (*ExportRightsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExportRightsResponse) GetDocument() []byte {
@@ -1493,7 +1573,7 @@ type ImportRightsRequest struct {
 
 func (x *ImportRightsRequest) Reset() {
 	*x = ImportRightsRequest{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1585,7 @@ func (x *ImportRightsRequest) String() string {
 func (*ImportRightsRequest) ProtoMessage() {}
 
 func (x *ImportRightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1598,7 @@ func (x *ImportRightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportRightsRequest.ProtoReflect.Descriptor instead.
 func (*ImportRightsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ImportRightsRequest) GetDocument() []byte {
@@ -1577,7 +1657,7 @@ type ImportRightsResponse struct {
 
 func (x *ImportRightsResponse) Reset() {
 	*x = ImportRightsResponse{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1669,7 @@ func (x *ImportRightsResponse) String() string {
 func (*ImportRightsResponse) ProtoMessage() {}
 
 func (x *ImportRightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1682,7 @@ func (x *ImportRightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportRightsResponse.ProtoReflect.Descriptor instead.
 func (*ImportRightsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ImportRightsResponse) GetVersion() *RightsVersion {
@@ -1677,7 +1757,7 @@ type ListProcessesRequest struct {
 
 func (x *ListProcessesRequest) Reset() {
 	*x = ListProcessesRequest{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1769,7 @@ func (x *ListProcessesRequest) String() string {
 func (*ListProcessesRequest) ProtoMessage() {}
 
 func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1782,7 @@ func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesRequest.ProtoReflect.Descriptor instead.
 func (*ListProcessesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListProcessesRequest) GetWithDenials() bool {
@@ -1724,7 +1804,7 @@ type ListProcessesResponse struct {
 
 func (x *ListProcessesResponse) Reset() {
 	*x = ListProcessesResponse{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1736,7 +1816,7 @@ func (x *ListProcessesResponse) String() string {
 func (*ListProcessesResponse) ProtoMessage() {}
 
 func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1749,7 +1829,7 @@ func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesResponse.ProtoReflect.Descriptor instead.
 func (*ListProcessesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListProcessesResponse) GetProcesses() []*ProcessRights {
@@ -1792,7 +1872,7 @@ type ProcessRights struct {
 
 func (x *ProcessRights) Reset() {
 	*x = ProcessRights{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1884,7 @@ func (x *ProcessRights) String() string {
 func (*ProcessRights) ProtoMessage() {}
 
 func (x *ProcessRights) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1897,7 @@ func (x *ProcessRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessRights.ProtoReflect.Descriptor instead.
 func (*ProcessRights) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ProcessRights) GetService() string {
@@ -1911,7 +1991,7 @@ type RightsOffer struct {
 
 func (x *RightsOffer) Reset() {
 	*x = RightsOffer{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[27]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2003,7 @@ func (x *RightsOffer) String() string {
 func (*RightsOffer) ProtoMessage() {}
 
 func (x *RightsOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[27]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2016,7 @@ func (x *RightsOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RightsOffer.ProtoReflect.Descriptor instead.
 func (*RightsOffer) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RightsOffer) GetVersion() *RightsVersion {
@@ -1995,7 +2075,7 @@ type FollowRightsRequest struct {
 
 func (x *FollowRightsRequest) Reset() {
 	*x = FollowRightsRequest{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[28]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2087,7 @@ func (x *FollowRightsRequest) String() string {
 func (*FollowRightsRequest) ProtoMessage() {}
 
 func (x *FollowRightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[28]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2100,7 @@ func (x *FollowRightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRightsRequest.ProtoReflect.Descriptor instead.
 func (*FollowRightsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FollowRightsRequest) GetCaller() *ProcessRights {
@@ -2056,7 +2136,7 @@ type FollowRightsResponse struct {
 
 func (x *FollowRightsResponse) Reset() {
 	*x = FollowRightsResponse{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[29]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2148,7 @@ func (x *FollowRightsResponse) String() string {
 func (*FollowRightsResponse) ProtoMessage() {}
 
 func (x *FollowRightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[29]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2161,7 @@ func (x *FollowRightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRightsResponse.ProtoReflect.Descriptor instead.
 func (*FollowRightsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{29}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FollowRightsResponse) GetOffer() *RightsOffer {
@@ -2110,7 +2190,7 @@ type FetchRightsRequest struct {
 
 func (x *FetchRightsRequest) Reset() {
 	*x = FetchRightsRequest{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[30]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2202,7 @@ func (x *FetchRightsRequest) String() string {
 func (*FetchRightsRequest) ProtoMessage() {}
 
 func (x *FetchRightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[30]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2215,7 @@ func (x *FetchRightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRightsRequest.ProtoReflect.Descriptor instead.
 func (*FetchRightsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{30}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FetchRightsRequest) GetCaller() *ProcessRights {
@@ -2170,7 +2250,7 @@ type FetchRightsResponse struct {
 
 func (x *FetchRightsResponse) Reset() {
 	*x = FetchRightsResponse{}
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[31]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2182,7 +2262,7 @@ func (x *FetchRightsResponse) String() string {
 func (*FetchRightsResponse) ProtoMessage() {}
 
 func (x *FetchRightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[31]
+	mi := &file_tandem_configsync_v1_rights_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2195,7 +2275,7 @@ func (x *FetchRightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRightsResponse.ProtoReflect.Descriptor instead.
 func (*FetchRightsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{31}
+	return file_tandem_configsync_v1_rights_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FetchRightsResponse) GetOffer() *RightsOffer {
@@ -2220,7 +2300,7 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"\rRightsVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
-	"\acounter\x18\x03 \x01(\x04R\acounter\"\x80\x03\n" +
+	"\acounter\x18\x03 \x01(\x04R\acounter\"\x9f\x03\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05super\x18\x02 \x01(\bR\x05super\x12\x1a\n" +
@@ -2231,7 +2311,10 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"\n" +
 	"has_secret\x18\a \x01(\bR\thasSecret\x12.\n" +
 	"\x13has_previous_secret\x18\b \x01(\bR\x11hasPreviousSecret\x12N\n" +
-	"\x15previous_secret_until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x13previousSecretUntil\"p\n" +
+	"\x15previous_secret_until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x13previousSecretUntil\x12\x1d\n" +
+	"\n" +
+	"rules_etag\x18\n" +
+	" \x01(\x06R\trulesEtag\"p\n" +
 	"\x05Quota\x12#\n" +
 	"\rsend_messages\x18\x01 \x01(\x03R\fsendMessages\x12\x1d\n" +
 	"\n" +
@@ -2255,7 +2338,7 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x90\x01\n" +
 	"\x14ListAccountsResponse\x129\n" +
 	"\baccounts\x18\x01 \x03(\v2\x1d.tandem.configsync.v1.AccountR\baccounts\x12=\n" +
-	"\aversion\x18\x02 \x01(\v2#.tandem.configsync.v1.RightsVersionR\aversion\"\xd9\x03\n" +
+	"\aversion\x18\x02 \x01(\v2#.tandem.configsync.v1.RightsVersionR\aversion\"\x98\x04\n" +
 	"\fRightsChange\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12=\n" +
 	"\x06create\x18\x02 \x01(\v2#.tandem.configsync.v1.CreateAccountH\x00R\x06create\x12=\n" +
@@ -2265,8 +2348,12 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"set_secret\x18\x05 \x01(\v2\x1f.tandem.configsync.v1.SetSecretH\x00R\tsetSecret\x12:\n" +
 	"\tput_rules\x18\x06 \x01(\v2\x1b.tandem.configsync.v1.RulesH\x00R\bputRules\x123\n" +
 	"\x05grant\x18\a \x01(\v2\x1b.tandem.configsync.v1.RulesH\x00R\x05grant\x125\n" +
-	"\x06revoke\x18\b \x01(\v2\x1b.tandem.configsync.v1.RulesH\x00R\x06revokeB\b\n" +
-	"\x06change\"\x85\x01\n" +
+	"\x06revoke\x18\b \x01(\v2\x1b.tandem.configsync.v1.RulesH\x00R\x06revoke\x12=\n" +
+	"\tset_rules\x18\t \x01(\v2\x1e.tandem.configsync.v1.SetRulesH\x00R\bsetRulesB\b\n" +
+	"\x06change\"U\n" +
+	"\bSetRules\x120\n" +
+	"\x05rules\x18\x01 \x03(\v2\x1a.tandem.configsync.v1.RuleR\x05rules\x12\x17\n" +
+	"\aif_etag\x18\x02 \x01(\x06R\x06ifEtag\"\x85\x01\n" +
 	"\rCreateAccount\x127\n" +
 	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12#\n" +
@@ -2399,7 +2486,7 @@ func file_tandem_configsync_v1_rights_service_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_rights_service_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_rights_service_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_tandem_configsync_v1_rights_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_tandem_configsync_v1_rights_service_proto_goTypes = []any{
 	(*RightsVersion)(nil),         // 0: tandem.configsync.v1.RightsVersion
 	(*Account)(nil),               // 1: tandem.configsync.v1.Account
@@ -2411,90 +2498,93 @@ var file_tandem_configsync_v1_rights_service_proto_goTypes = []any{
 	(*ListAccountsRequest)(nil),   // 7: tandem.configsync.v1.ListAccountsRequest
 	(*ListAccountsResponse)(nil),  // 8: tandem.configsync.v1.ListAccountsResponse
 	(*RightsChange)(nil),          // 9: tandem.configsync.v1.RightsChange
-	(*CreateAccount)(nil),         // 10: tandem.configsync.v1.CreateAccount
-	(*UpdateAccount)(nil),         // 11: tandem.configsync.v1.UpdateAccount
-	(*CertificateNames)(nil),      // 12: tandem.configsync.v1.CertificateNames
-	(*DeleteAccount)(nil),         // 13: tandem.configsync.v1.DeleteAccount
-	(*SetSecret)(nil),             // 14: tandem.configsync.v1.SetSecret
-	(*Rules)(nil),                 // 15: tandem.configsync.v1.Rules
-	(*ChangeRightsRequest)(nil),   // 16: tandem.configsync.v1.ChangeRightsRequest
-	(*ChangeRightsResponse)(nil),  // 17: tandem.configsync.v1.ChangeRightsResponse
-	(*ExplainRightRequest)(nil),   // 18: tandem.configsync.v1.ExplainRightRequest
-	(*ExplainRightResponse)(nil),  // 19: tandem.configsync.v1.ExplainRightResponse
-	(*ExportRightsRequest)(nil),   // 20: tandem.configsync.v1.ExportRightsRequest
-	(*ExportRightsResponse)(nil),  // 21: tandem.configsync.v1.ExportRightsResponse
-	(*ImportRightsRequest)(nil),   // 22: tandem.configsync.v1.ImportRightsRequest
-	(*ImportRightsResponse)(nil),  // 23: tandem.configsync.v1.ImportRightsResponse
-	(*ListProcessesRequest)(nil),  // 24: tandem.configsync.v1.ListProcessesRequest
-	(*ListProcessesResponse)(nil), // 25: tandem.configsync.v1.ListProcessesResponse
-	(*ProcessRights)(nil),         // 26: tandem.configsync.v1.ProcessRights
-	(*RightsOffer)(nil),           // 27: tandem.configsync.v1.RightsOffer
-	(*FollowRightsRequest)(nil),   // 28: tandem.configsync.v1.FollowRightsRequest
-	(*FollowRightsResponse)(nil),  // 29: tandem.configsync.v1.FollowRightsResponse
-	(*FetchRightsRequest)(nil),    // 30: tandem.configsync.v1.FetchRightsRequest
-	(*FetchRightsResponse)(nil),   // 31: tandem.configsync.v1.FetchRightsResponse
-	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 33: google.protobuf.Duration
-	(*v1.GuardStatus)(nil),        // 34: tandem.authz.v1.GuardStatus
-	(*v1.Denial)(nil),             // 35: tandem.authz.v1.Denial
+	(*SetRules)(nil),              // 10: tandem.configsync.v1.SetRules
+	(*CreateAccount)(nil),         // 11: tandem.configsync.v1.CreateAccount
+	(*UpdateAccount)(nil),         // 12: tandem.configsync.v1.UpdateAccount
+	(*CertificateNames)(nil),      // 13: tandem.configsync.v1.CertificateNames
+	(*DeleteAccount)(nil),         // 14: tandem.configsync.v1.DeleteAccount
+	(*SetSecret)(nil),             // 15: tandem.configsync.v1.SetSecret
+	(*Rules)(nil),                 // 16: tandem.configsync.v1.Rules
+	(*ChangeRightsRequest)(nil),   // 17: tandem.configsync.v1.ChangeRightsRequest
+	(*ChangeRightsResponse)(nil),  // 18: tandem.configsync.v1.ChangeRightsResponse
+	(*ExplainRightRequest)(nil),   // 19: tandem.configsync.v1.ExplainRightRequest
+	(*ExplainRightResponse)(nil),  // 20: tandem.configsync.v1.ExplainRightResponse
+	(*ExportRightsRequest)(nil),   // 21: tandem.configsync.v1.ExportRightsRequest
+	(*ExportRightsResponse)(nil),  // 22: tandem.configsync.v1.ExportRightsResponse
+	(*ImportRightsRequest)(nil),   // 23: tandem.configsync.v1.ImportRightsRequest
+	(*ImportRightsResponse)(nil),  // 24: tandem.configsync.v1.ImportRightsResponse
+	(*ListProcessesRequest)(nil),  // 25: tandem.configsync.v1.ListProcessesRequest
+	(*ListProcessesResponse)(nil), // 26: tandem.configsync.v1.ListProcessesResponse
+	(*ProcessRights)(nil),         // 27: tandem.configsync.v1.ProcessRights
+	(*RightsOffer)(nil),           // 28: tandem.configsync.v1.RightsOffer
+	(*FollowRightsRequest)(nil),   // 29: tandem.configsync.v1.FollowRightsRequest
+	(*FollowRightsResponse)(nil),  // 30: tandem.configsync.v1.FollowRightsResponse
+	(*FetchRightsRequest)(nil),    // 31: tandem.configsync.v1.FetchRightsRequest
+	(*FetchRightsResponse)(nil),   // 32: tandem.configsync.v1.FetchRightsResponse
+	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 34: google.protobuf.Duration
+	(*v1.GuardStatus)(nil),        // 35: tandem.authz.v1.GuardStatus
+	(*v1.Denial)(nil),             // 36: tandem.authz.v1.Denial
 }
 var file_tandem_configsync_v1_rights_service_proto_depIdxs = []int32{
 	2,  // 0: tandem.configsync.v1.Account.quota:type_name -> tandem.configsync.v1.Quota
 	3,  // 1: tandem.configsync.v1.Account.rules:type_name -> tandem.configsync.v1.Rule
-	32, // 2: tandem.configsync.v1.Account.previous_secret_until:type_name -> google.protobuf.Timestamp
+	33, // 2: tandem.configsync.v1.Account.previous_secret_until:type_name -> google.protobuf.Timestamp
 	1,  // 3: tandem.configsync.v1.WhoAmIResponse.account:type_name -> tandem.configsync.v1.Account
 	1,  // 4: tandem.configsync.v1.ListAccountsResponse.accounts:type_name -> tandem.configsync.v1.Account
 	0,  // 5: tandem.configsync.v1.ListAccountsResponse.version:type_name -> tandem.configsync.v1.RightsVersion
-	10, // 6: tandem.configsync.v1.RightsChange.create:type_name -> tandem.configsync.v1.CreateAccount
-	11, // 7: tandem.configsync.v1.RightsChange.update:type_name -> tandem.configsync.v1.UpdateAccount
-	13, // 8: tandem.configsync.v1.RightsChange.delete:type_name -> tandem.configsync.v1.DeleteAccount
-	14, // 9: tandem.configsync.v1.RightsChange.set_secret:type_name -> tandem.configsync.v1.SetSecret
-	15, // 10: tandem.configsync.v1.RightsChange.put_rules:type_name -> tandem.configsync.v1.Rules
-	15, // 11: tandem.configsync.v1.RightsChange.grant:type_name -> tandem.configsync.v1.Rules
-	15, // 12: tandem.configsync.v1.RightsChange.revoke:type_name -> tandem.configsync.v1.Rules
-	1,  // 13: tandem.configsync.v1.CreateAccount.account:type_name -> tandem.configsync.v1.Account
-	12, // 14: tandem.configsync.v1.UpdateAccount.certificate_names:type_name -> tandem.configsync.v1.CertificateNames
-	33, // 15: tandem.configsync.v1.SetSecret.overlap:type_name -> google.protobuf.Duration
-	3,  // 16: tandem.configsync.v1.Rules.rules:type_name -> tandem.configsync.v1.Rule
-	9,  // 17: tandem.configsync.v1.ChangeRightsRequest.changes:type_name -> tandem.configsync.v1.RightsChange
-	4,  // 18: tandem.configsync.v1.ChangeRightsRequest.on_behalf_of:type_name -> tandem.configsync.v1.Actor
-	0,  // 19: tandem.configsync.v1.ChangeRightsResponse.version:type_name -> tandem.configsync.v1.RightsVersion
-	3,  // 20: tandem.configsync.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
-	0,  // 21: tandem.configsync.v1.ExplainRightResponse.version:type_name -> tandem.configsync.v1.RightsVersion
-	0,  // 22: tandem.configsync.v1.ExportRightsResponse.version:type_name -> tandem.configsync.v1.RightsVersion
-	4,  // 23: tandem.configsync.v1.ImportRightsRequest.on_behalf_of:type_name -> tandem.configsync.v1.Actor
-	0,  // 24: tandem.configsync.v1.ImportRightsResponse.version:type_name -> tandem.configsync.v1.RightsVersion
-	26, // 25: tandem.configsync.v1.ListProcessesResponse.processes:type_name -> tandem.configsync.v1.ProcessRights
-	34, // 26: tandem.configsync.v1.ProcessRights.status:type_name -> tandem.authz.v1.GuardStatus
-	35, // 27: tandem.configsync.v1.ProcessRights.denials:type_name -> tandem.authz.v1.Denial
-	0,  // 28: tandem.configsync.v1.RightsOffer.version:type_name -> tandem.configsync.v1.RightsVersion
-	26, // 29: tandem.configsync.v1.FollowRightsRequest.caller:type_name -> tandem.configsync.v1.ProcessRights
-	27, // 30: tandem.configsync.v1.FollowRightsResponse.offer:type_name -> tandem.configsync.v1.RightsOffer
-	26, // 31: tandem.configsync.v1.FetchRightsRequest.caller:type_name -> tandem.configsync.v1.ProcessRights
-	27, // 32: tandem.configsync.v1.FetchRightsResponse.offer:type_name -> tandem.configsync.v1.RightsOffer
-	5,  // 33: tandem.configsync.v1.RightsService.WhoAmI:input_type -> tandem.configsync.v1.WhoAmIRequest
-	7,  // 34: tandem.configsync.v1.RightsService.ListAccounts:input_type -> tandem.configsync.v1.ListAccountsRequest
-	16, // 35: tandem.configsync.v1.RightsService.ChangeRights:input_type -> tandem.configsync.v1.ChangeRightsRequest
-	18, // 36: tandem.configsync.v1.RightsService.ExplainRight:input_type -> tandem.configsync.v1.ExplainRightRequest
-	20, // 37: tandem.configsync.v1.RightsService.ExportRights:input_type -> tandem.configsync.v1.ExportRightsRequest
-	22, // 38: tandem.configsync.v1.RightsService.ImportRights:input_type -> tandem.configsync.v1.ImportRightsRequest
-	24, // 39: tandem.configsync.v1.RightsService.ListProcesses:input_type -> tandem.configsync.v1.ListProcessesRequest
-	28, // 40: tandem.configsync.v1.RightsService.FollowRights:input_type -> tandem.configsync.v1.FollowRightsRequest
-	30, // 41: tandem.configsync.v1.RightsService.FetchRights:input_type -> tandem.configsync.v1.FetchRightsRequest
-	6,  // 42: tandem.configsync.v1.RightsService.WhoAmI:output_type -> tandem.configsync.v1.WhoAmIResponse
-	8,  // 43: tandem.configsync.v1.RightsService.ListAccounts:output_type -> tandem.configsync.v1.ListAccountsResponse
-	17, // 44: tandem.configsync.v1.RightsService.ChangeRights:output_type -> tandem.configsync.v1.ChangeRightsResponse
-	19, // 45: tandem.configsync.v1.RightsService.ExplainRight:output_type -> tandem.configsync.v1.ExplainRightResponse
-	21, // 46: tandem.configsync.v1.RightsService.ExportRights:output_type -> tandem.configsync.v1.ExportRightsResponse
-	23, // 47: tandem.configsync.v1.RightsService.ImportRights:output_type -> tandem.configsync.v1.ImportRightsResponse
-	25, // 48: tandem.configsync.v1.RightsService.ListProcesses:output_type -> tandem.configsync.v1.ListProcessesResponse
-	29, // 49: tandem.configsync.v1.RightsService.FollowRights:output_type -> tandem.configsync.v1.FollowRightsResponse
-	31, // 50: tandem.configsync.v1.RightsService.FetchRights:output_type -> tandem.configsync.v1.FetchRightsResponse
-	42, // [42:51] is the sub-list for method output_type
-	33, // [33:42] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	11, // 6: tandem.configsync.v1.RightsChange.create:type_name -> tandem.configsync.v1.CreateAccount
+	12, // 7: tandem.configsync.v1.RightsChange.update:type_name -> tandem.configsync.v1.UpdateAccount
+	14, // 8: tandem.configsync.v1.RightsChange.delete:type_name -> tandem.configsync.v1.DeleteAccount
+	15, // 9: tandem.configsync.v1.RightsChange.set_secret:type_name -> tandem.configsync.v1.SetSecret
+	16, // 10: tandem.configsync.v1.RightsChange.put_rules:type_name -> tandem.configsync.v1.Rules
+	16, // 11: tandem.configsync.v1.RightsChange.grant:type_name -> tandem.configsync.v1.Rules
+	16, // 12: tandem.configsync.v1.RightsChange.revoke:type_name -> tandem.configsync.v1.Rules
+	10, // 13: tandem.configsync.v1.RightsChange.set_rules:type_name -> tandem.configsync.v1.SetRules
+	3,  // 14: tandem.configsync.v1.SetRules.rules:type_name -> tandem.configsync.v1.Rule
+	1,  // 15: tandem.configsync.v1.CreateAccount.account:type_name -> tandem.configsync.v1.Account
+	13, // 16: tandem.configsync.v1.UpdateAccount.certificate_names:type_name -> tandem.configsync.v1.CertificateNames
+	34, // 17: tandem.configsync.v1.SetSecret.overlap:type_name -> google.protobuf.Duration
+	3,  // 18: tandem.configsync.v1.Rules.rules:type_name -> tandem.configsync.v1.Rule
+	9,  // 19: tandem.configsync.v1.ChangeRightsRequest.changes:type_name -> tandem.configsync.v1.RightsChange
+	4,  // 20: tandem.configsync.v1.ChangeRightsRequest.on_behalf_of:type_name -> tandem.configsync.v1.Actor
+	0,  // 21: tandem.configsync.v1.ChangeRightsResponse.version:type_name -> tandem.configsync.v1.RightsVersion
+	3,  // 22: tandem.configsync.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
+	0,  // 23: tandem.configsync.v1.ExplainRightResponse.version:type_name -> tandem.configsync.v1.RightsVersion
+	0,  // 24: tandem.configsync.v1.ExportRightsResponse.version:type_name -> tandem.configsync.v1.RightsVersion
+	4,  // 25: tandem.configsync.v1.ImportRightsRequest.on_behalf_of:type_name -> tandem.configsync.v1.Actor
+	0,  // 26: tandem.configsync.v1.ImportRightsResponse.version:type_name -> tandem.configsync.v1.RightsVersion
+	27, // 27: tandem.configsync.v1.ListProcessesResponse.processes:type_name -> tandem.configsync.v1.ProcessRights
+	35, // 28: tandem.configsync.v1.ProcessRights.status:type_name -> tandem.authz.v1.GuardStatus
+	36, // 29: tandem.configsync.v1.ProcessRights.denials:type_name -> tandem.authz.v1.Denial
+	0,  // 30: tandem.configsync.v1.RightsOffer.version:type_name -> tandem.configsync.v1.RightsVersion
+	27, // 31: tandem.configsync.v1.FollowRightsRequest.caller:type_name -> tandem.configsync.v1.ProcessRights
+	28, // 32: tandem.configsync.v1.FollowRightsResponse.offer:type_name -> tandem.configsync.v1.RightsOffer
+	27, // 33: tandem.configsync.v1.FetchRightsRequest.caller:type_name -> tandem.configsync.v1.ProcessRights
+	28, // 34: tandem.configsync.v1.FetchRightsResponse.offer:type_name -> tandem.configsync.v1.RightsOffer
+	5,  // 35: tandem.configsync.v1.RightsService.WhoAmI:input_type -> tandem.configsync.v1.WhoAmIRequest
+	7,  // 36: tandem.configsync.v1.RightsService.ListAccounts:input_type -> tandem.configsync.v1.ListAccountsRequest
+	17, // 37: tandem.configsync.v1.RightsService.ChangeRights:input_type -> tandem.configsync.v1.ChangeRightsRequest
+	19, // 38: tandem.configsync.v1.RightsService.ExplainRight:input_type -> tandem.configsync.v1.ExplainRightRequest
+	21, // 39: tandem.configsync.v1.RightsService.ExportRights:input_type -> tandem.configsync.v1.ExportRightsRequest
+	23, // 40: tandem.configsync.v1.RightsService.ImportRights:input_type -> tandem.configsync.v1.ImportRightsRequest
+	25, // 41: tandem.configsync.v1.RightsService.ListProcesses:input_type -> tandem.configsync.v1.ListProcessesRequest
+	29, // 42: tandem.configsync.v1.RightsService.FollowRights:input_type -> tandem.configsync.v1.FollowRightsRequest
+	31, // 43: tandem.configsync.v1.RightsService.FetchRights:input_type -> tandem.configsync.v1.FetchRightsRequest
+	6,  // 44: tandem.configsync.v1.RightsService.WhoAmI:output_type -> tandem.configsync.v1.WhoAmIResponse
+	8,  // 45: tandem.configsync.v1.RightsService.ListAccounts:output_type -> tandem.configsync.v1.ListAccountsResponse
+	18, // 46: tandem.configsync.v1.RightsService.ChangeRights:output_type -> tandem.configsync.v1.ChangeRightsResponse
+	20, // 47: tandem.configsync.v1.RightsService.ExplainRight:output_type -> tandem.configsync.v1.ExplainRightResponse
+	22, // 48: tandem.configsync.v1.RightsService.ExportRights:output_type -> tandem.configsync.v1.ExportRightsResponse
+	24, // 49: tandem.configsync.v1.RightsService.ImportRights:output_type -> tandem.configsync.v1.ImportRightsResponse
+	26, // 50: tandem.configsync.v1.RightsService.ListProcesses:output_type -> tandem.configsync.v1.ListProcessesResponse
+	30, // 51: tandem.configsync.v1.RightsService.FollowRights:output_type -> tandem.configsync.v1.FollowRightsResponse
+	32, // 52: tandem.configsync.v1.RightsService.FetchRights:output_type -> tandem.configsync.v1.FetchRightsResponse
+	44, // [44:53] is the sub-list for method output_type
+	35, // [35:44] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_rights_service_proto_init() }
@@ -2510,15 +2600,16 @@ func file_tandem_configsync_v1_rights_service_proto_init() {
 		(*RightsChange_PutRules)(nil),
 		(*RightsChange_Grant)(nil),
 		(*RightsChange_Revoke)(nil),
+		(*RightsChange_SetRules)(nil),
 	}
-	file_tandem_configsync_v1_rights_service_proto_msgTypes[11].OneofWrappers = []any{}
+	file_tandem_configsync_v1_rights_service_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_rights_service_proto_rawDesc), len(file_tandem_configsync_v1_rights_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

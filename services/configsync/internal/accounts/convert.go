@@ -14,7 +14,7 @@ func versionToProto(v rights.Version) *configsyncv1.RightsVersion {
 func accountToProto(a *rights.Account) *configsyncv1.Account {
 	out := &configsyncv1.Account{
 		Name: a.Name, Super: a.Super, Disabled: a.Disabled, CertificateNames: a.Certificates,
-		HasSecret: len(a.Secret) > 0, HasPreviousSecret: len(a.OldSecret) > 0,
+		HasSecret: len(a.Secret) > 0, HasPreviousSecret: len(a.OldSecret) > 0, RulesEtag: rights.RulesEtag(a.Rules),
 		Quota: &configsyncv1.Quota{
 			SendMessages: a.Quota.SendMessages, SendBytes: a.Quota.SendBytes, ReceiveBytes: a.Quota.ReceiveBytes,
 		},

@@ -29,6 +29,8 @@ func describe(c *configsyncv1.RightsChange) string {
 		what, details = "set the secret of", fmt.Sprintf(" keep_previous=%t", c.GetSetSecret().GetKeepPrevious())
 	case c.GetPutRules() != nil:
 		what, details = "set rules of", describeRules(c.GetPutRules().GetRules())
+	case c.GetSetRules() != nil:
+		what, details = "replace all rules of", describeRules(c.GetSetRules().GetRules())
 	case c.GetGrant() != nil:
 		what, details = "grant to", describeRules(c.GetGrant().GetRules())
 	case c.GetRevoke() != nil:

@@ -72,6 +72,8 @@ func (e editor) apply(c *configsyncv1.RightsChange) error {
 		return nil
 	case c.GetSetSecret() != nil:
 		return e.setSecret(a, c.GetSetSecret())
+	case c.GetSetRules() != nil:
+		return setRules(a, c.GetSetRules())
 	case c.GetRevoke() != nil:
 		return revoke(a, c.GetRevoke())
 	case c.GetGrant() != nil:
@@ -147,6 +149,18 @@ func putRules(a *rights.Account, rules []*configsyncv1.Rule) error {
 		a.SetRule(r)
 		return nil
 	})
+}
+
+func setRules(a *rights.Account, s *configsyncv1.SetRules) error {
+	var rules []rights.Rule
+	err := eachRule(s.GetRules(), func(r rights.Rule) error {
+		rules = append(rules, r)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.SetRules(rules, s.GetIfEtag())
 }
 
 func eachRule(rules []*configsyncv1.Rule, f func(rights.Rule) error) error {

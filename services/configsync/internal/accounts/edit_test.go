@@ -17,6 +17,11 @@ import (
 func TestChanges(t *testing.T) {
 	keys, _ := rights.ParseKeys([]byte(rights.NewKey()))
 	d := &rights.Document{}
+	const (
+		pubA          = `rules{resource:"Topic:a" actions:"Pub" source_ips:["10.0.0.0/8","::1"]}`
+		pubAReordered = `rules{resource:"topic:a" actions:"pub" source_ips:["::1","10.0.0.0/8"]}`
+		denyB         = `rules{resource:"Topic:b" actions:"Sub" deny:true}`
+	)
 	for _, step := range []struct{ change, want string }{
 		{`account:"admin" create{secret:"hidden-1" account{super:true}}`, "[]"},
 		{`account:"app" create{secret:"hidden-2"}`, "[]"},
@@ -42,6 +47,17 @@ func TestChanges(t *testing.T) {
 		{`account:"app" grant{rules{resource:"Topic:*" actions:"Get"}}`, "[allow Get on Topic:*]"},
 		{`account:"app" grant{rules{resource:"Topic:t" actions:"Get" deny:true default_policy:true}}`, "DENIAL_WITHOUT_EFFECT"},
 		{`account:"app" revoke{rules{}}`, "[]"},
+		{
+			`account:"app" set_rules{` + pubA + denyB + `}`,
+			"[allow Pub on Topic:a from 10.0.0.0/8,::1/128 deny Sub on Topic:b]",
+		},
+		{`account:"app" set_rules{` + denyB + pubAReordered + ` if_etag:7}`, "same"},
+		{`account:"app" set_rules{` + denyB + ` if_etag:7}`, "PRECONDITION_FAILED"},
+		{`account:"app" set_rules{` + denyB + denyB + `}`, "rules"},
+		{`account:"app" set_rules{` + denyB + `rules{resource:"Topic:c"}}`, "action"},
+		{`account:"admin" set_rules{` + denyB + `}`, "DENIAL_WITHOUT_EFFECT"},
+		{`account:"app" set_rules{rules{resource:"Topic:a" actions:"Sub"}}`, "[allow Sub on Topic:a]"},
+		{`account:"app" set_rules{}`, "[]"},
 		{`account:"app" set_secret{secret:"hidden-4" keep_previous:true overlap{seconds:60}}`, "[]"},
 		{`account:"app" set_secret{secret:"hidden-5" overlap{seconds:-1}}`, "overlap"},
 		{`account:"app" set_secret{}`, "[]"},

@@ -57,7 +57,11 @@ func (w workstation) try(s *stage, line, text string) result {
 		env: func(name string) string { return w.env[name] },
 	}
 	line, endless := strings.CutSuffix(line, "&")
-	go func() { code <- a.run(ctx, append([]string{"--timeout=30s"}, strings.Fields(line)...)) }()
+	args := []string{"--timeout=30s"}
+	for word := range strings.FieldsSeq(line) {
+		args = append(args, strings.ReplaceAll(word, "~", " ")) // A tilde is a space within an argument.
+	}
+	go func() { code <- a.run(ctx, args) }()
 	if endless {
 		s.await(line, func() bool { return len(code) > 0 || strings.Contains(out.String()+errOut.String(), text) })
 		interrupt()
@@ -108,6 +112,11 @@ var linesWithoutNodes = []struct {
 	{"rights revoke shop --resource Topic:wages", exitFailed, "--lift-denial"},
 	{"rights revoke shop --all", exitOK, "Revoked all rules"},
 	{"rights revoke shop --all", exitOK, "nothing was revoked"},
+	{"rights set shop allow~Pub~on~Topic:a,Topic:b", exitOK, "with 2 rules"},
+	{"rights set shop allow~Pub~on~Topic:b allow~Pub~on~Topic:a", exitOK, "has these rules already"},
+	{"rights set shop allow~Sub~on~Topic:a --if-etag 7", exitFailed, "the rules of shop were changed"},
+	{"rights set shop allow~Sub~on~Topic:a --dry-run", exitOK, "Would replace"},
+	{"rights revoke shop --action Pub --resource Topic:a,Topic:b", exitOK, "Revoked Pub"},
 	{"rights revoke admin --all", exitOK, "admin is Super"},
 	{"rights list shop", exitOK, "There are no rules"},
 	{"rights denials", exitOK, "tandemctl rights grant team --action Get --resource Topic:wages"},

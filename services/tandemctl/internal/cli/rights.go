@@ -25,8 +25,9 @@ func (a *app) rightsCommand() *cobra.Command {
 		Example: "  tandemctl rights grant shop --action Pub --resource Topic:orders\n" +
 			"  tandemctl rights denials\n" +
 			"  tandemctl rights import plain_acl.yml --dry-run",
-	}, a.keygenCommand(), a.grantCommand(), a.revokeCommand(), a.rulesCommand(), a.explainCommand(),
-		a.denialsCommand(), a.rightsStatusCommand(), a.rightsExportCommand(), a.rightsImportCommand())
+	}, a.keygenCommand(), a.grantCommand(), a.revokeCommand(), a.setRulesCommand(), a.rulesCommand(),
+		a.explainCommand(), a.denialsCommand(), a.rightsStatusCommand(), a.rightsExportCommand(),
+		a.rightsImportCommand())
 }
 
 // ruleFlags are rules that differ only in their resource.
