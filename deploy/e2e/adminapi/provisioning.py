@@ -54,6 +54,10 @@ def own_reset(api: API) -> None:
 def provisioning(api: API) -> None:
     simultaneous_runs(api)
     own_reset(api)
+    warnings = api.DeleteTopic(name="orders", validate_only=True).warnings
+    (lag,) = api.ListLag(group="billing").lags  # It includes the resent dead letters, which are deleted too.
+    unread = f"the topic orders has messages unread by audit (6), billing ({lag.lag})"
+    equal([(w.code, w.message) for w in warnings], [("UNREAD_MESSAGES", unread)])
 
 
 @contextmanager

@@ -57,15 +57,20 @@ func unreadByGroup(lag []*config.Lag) map[string]int64 {
 
 // describeUnread names the first groups that the caller may see, with their unread messages.
 func describeUnread(caller *authz.Caller, unread map[string]int64) string {
+	return describeCounts(unread, "other group", func(g string) bool { return caller.May(authz.See, rights.Group(g)) })
+}
+
+// describeCounts lists the first visible names with their counts. It only says how many others there are.
+func describeCounts(counts map[string]int64, other string, visible func(name string) bool) string {
 	const most = 5
 	var parts []string
-	for _, g := range slices.Sorted(maps.Keys(unread)) {
-		if len(parts) < most && caller.May(authz.See, rights.Group(g)) {
-			parts = append(parts, fmt.Sprintf("%s (%d)", g, unread[g]))
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		if len(parts) < most && visible(name) {
+			parts = append(parts, fmt.Sprintf("%s (%d)", name, counts[name]))
 		}
 	}
-	if more := len(unread) - len(parts); more > 0 {
-		parts = append(parts, human.Plural(more, "other group"))
+	if more := len(counts) - len(parts); more > 0 {
+		parts = append(parts, human.Plural(more, other))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -105,7 +105,11 @@ func (s consumerGroupService) DeleteConsumerGroup(
 		if err == nil && len(brokers) == 0 {
 			return &response{Warnings: warning(warnNoGroup, "name", "%s", absence(c, "consumer group", req.GetName()))}, nil
 		}
-		return &response{Brokers: brokers}, err
+		out := &response{Brokers: brokers}
+		if req.GetValidateOnly() && len(brokers) > 0 {
+			out.Warnings = unreadWarnings(ctx, "name", req.GetName(), c.UnreadOfGroup)
+		}
+		return out, err
 	})
 }
 
@@ -115,9 +119,13 @@ func (s consumerGroupService) DeleteIdleConsumerGroups(
 ) (*adminv1.DeleteIdleConsumerGroupsResponse, error) {
 	type response = adminv1.DeleteIdleConsumerGroupsResponse
 	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
-		deleted, more, err := c.DeleteIdleGroups(ctx,
-			admin.IdleFilter{For: req.GetIdleFor().AsDuration(), Prefix: req.GetPrefix()},
+		idle := admin.IdleFilter{For: req.GetIdleFor().AsDuration(), Prefix: req.GetPrefix()}
+		deleted, more, err := c.DeleteIdleGroups(ctx, idle,
 			admin.ChangeOptions{DryRun: req.GetValidateOnly(), RemoveOffsets: req.GetRemoveOffsets()})
-		return &response{Deleted: deleted, More: more}, err
+		out := &response{Deleted: deleted, More: more}
+		if req.GetValidateOnly() && deleted > 0 {
+			out.Warnings = unreadWarnings(ctx, "idle_for", idle, c.UnreadOfIdleGroups)
+		}
+		return out, err
 	})
 }

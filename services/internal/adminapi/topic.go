@@ -78,7 +78,11 @@ func (s topicService) DeleteTopic(
 		if err == nil && len(brokers) == 0 {
 			return &response{Warnings: warning(warnNoTopic, "name", "%s", absence(c, "topic", req.GetName()))}, nil
 		}
-		return &response{Brokers: brokers}, err
+		out := &response{Brokers: brokers}
+		if req.GetValidateOnly() && len(brokers) > 0 {
+			out.Warnings = unreadWarnings(ctx, "name", req.GetName(), c.UnreadInTopic)
+		}
+		return out, err
 	})
 }
 

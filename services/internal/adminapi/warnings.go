@@ -30,6 +30,7 @@ const (
 	warnStartRemoved   = "START_REMOVED"
 	warnTimeInFuture   = "TIME_IN_FUTURE"
 	warnTopicForbidden = "TOPIC_FORBIDDEN"
+	warnUnread         = "UNREAD_MESSAGES"
 )
 
 // WarnStillAllowed is the code of the warning that an account may still do what was revoked.
@@ -179,6 +180,23 @@ func ResendWarnings(ctx context.Context, c *admin.Cluster, group string, result 
 	}
 	return warning(warnNoMembers, "group", "the consumer group %s has no members, so the messages wait for a push or "+
 		"simple consumer; consumers that commit offsets by themselves do not get them", group)
+}
+
+// unreadWarnings warns of the messages that a deletion would give up. Unlike other checks, it reports its failure,
+// because silence would say that nothing is lost.
+func unreadWarnings[T any](
+	ctx context.Context, field string, of T, describe func(context.Context, T) (string, error),
+) (all warnings) {
+	ctx, cancel := forWarning(ctx)
+	defer cancel()
+	unread, err := describe(ctx, of)
+	if unread != "" {
+		all = warning(warnUnread, field, "%s", unread)
+	}
+	if err != nil {
+		all = append(all, warning(warnUnread, field, "not all unread messages could be counted: %.300s", err)...)
+	}
+	return all
 }
 
 // staleEtag warns where an update has overwritten other settings than its author had read.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -115,4 +116,35 @@ func TestSimultaneousRunsLeaveTheRulesOfOne(t *testing.T) {
 	r.adminSays("UpdateAccount", `account{name:"$" super:true}`)
 	r.adminWarns("SetRules", `name:"$"`, "STILL_ALLOWED", "changed")
 	r.adminFails("SetRules", `name:"$-unknown"`, "ACCOUNT_NOT_FOUND")
+}
+
+func TestAValidatedDeletionWarnsOfUnreadMessages(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, "")
+	r.fillForWalk() // Its topic, its retry topic and its dead letter topic each have an unread message.
+	const dry, unread = `name:"$" validate_only:true`, "UNREAD_MESSAGES"
+	root := r.node()
+	root.adminWarns("DeleteTopic", dry, unread, "unread by $ (1)")
+	root.adminWarns("DeleteConsumerGroup", dry, unread, "$ (1)")
+	root.adminWarns("DeleteTopic", `name:"%DLQ%$" validate_only:true`, unread, "1 message that no consumer group")
+	r.may("Delete Topic:$").adminWarns("DeleteTopic", dry, unread, "unread by 1 other group")
+	r.may("Delete Group:$").adminWarns("DeleteConsumerGroup", dry, unread, "1 other topic")
+
+	root.adminSays("ResetOffsets", `group:"$" topic:"$" latest:true`)
+	root.adminSays("ResetOffsets", `group:"$" topic:"%RETRY%$" latest:true`)
+	root.adminWarns("DeleteTopic", dry, "")
+	root.adminWarns("DeleteConsumerGroup", dry, "")
+
+	retries := r.named("%RETRY%$_$")
+	r.must(r.broker.AddTopic(t.Context(), retries, "NORMAL"))
+	retry := &client.Message{Topic: retries, QueueId: new(int32(0)), Body: []byte("a retry")}
+	_, err := r.broker.Client.Producer(client.ProducerOptions{}).Put(t.Context(), retry)
+	r.must(err)
+	r.must(r.broker.Await(r.ctx(), "a warning of the retry", func() bool {
+		return strings.Contains(root.adminSays("DeleteTopic", dry), r.named("unread by $ (1)"))
+	}))
+	for method, code := range map[string]string{"DeleteTopic": "NO_SUCH_TOPIC", "DeleteConsumerGroup": "NO_SUCH_GROUP"} {
+		root.adminWarns(method, `name:"$x" allow_missing:true validate_only:true`, code, "$x")
+		root.adminWarns(method, `name:"$"`, "")
+	}
 }

@@ -38,8 +38,6 @@ func TestTheAdminAPIWarnsOfLikelyMistakes(t *testing.T) {
 		{"ResendDeadLetters", `group:"$?" filter{message_ids:"none"}`, "NO_SUCH_GROUP"},
 		{"FindMessages", `topic:"$?" until{seconds:1}`, "NO_SUCH_TOPIC"},
 		{"GetTopicSize", `name:"$?"`, "NO_SUCH_TOPIC"},
-		{"DeleteTopic", `name:"$?" allow_missing:true validate_only:true`, "NO_SUCH_TOPIC"},
-		{"DeleteConsumerGroup", `name:"$?" allow_missing:true validate_only:true`, "NO_SUCH_GROUP"},
 		{"DeleteAccount", `name:"$?" validate_only:true`, "NO_SUCH_ACCOUNT"},
 		{"RevokeRights", `name:"$" rules{resource:"Topic:$?" actions:"Pub"} validate_only:true`, "NO_SUCH_RULE"},
 		{"CommitOffset", `group:"$?" topic:"$?" validate_only:true`, "NO_SUCH_TOPIC NO_SUCH_GROUP"},

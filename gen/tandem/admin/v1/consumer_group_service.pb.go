@@ -738,7 +738,7 @@ type DeleteConsumerGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The broker groups that have deleted the consumer group.
 	Brokers []string `protobuf:"bytes,1,rep,name=brokers,proto3" json:"brokers,omitempty"`
-	// Warnings with the code NO_SUCH_GROUP.
+	// Warnings with the code NO_SUCH_GROUP or UNREAD_MESSAGES.
 	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -874,7 +874,9 @@ type DeleteIdleConsumerGroupsResponse struct {
 	// How many consumer groups were deleted, or would be.
 	Deleted int64 `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	// The time of the call has not sufficed, so repeat it.
-	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// Warnings with the code UNREAD_MESSAGES.
+	Warnings      []*Warning `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -921,6 +923,13 @@ func (x *DeleteIdleConsumerGroupsResponse) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *DeleteIdleConsumerGroupsResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 var File_tandem_admin_v1_consumer_group_service_proto protoreflect.FileDescriptor
@@ -988,10 +997,11 @@ const file_tandem_admin_v1_consumer_group_service_proto_rawDesc = "" +
 	"\x06prefix\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06prefix\x12+\n" +
 	"\x0eremove_offsets\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\rremoveOffsets\x12\x1c\n" +
 	"\x06broker\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
-	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"P\n" +
+	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"\x86\x01\n" +
 	" DeleteIdleConsumerGroupsResponse\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x03R\adeleted\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more2\x9b\a\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x124\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings2\x9b\a\n" +
 	"\x14ConsumerGroupService\x12\x8f\x01\n" +
 	"\x13CreateConsumerGroup\x12+.tandem.admin.v1.CreateConsumerGroupRequest\x1a,.tandem.admin.v1.CreateConsumerGroupResponse\"\x1d\x92\xf5\x18\x19Create Group:{group.name}\x12}\n" +
 	"\x10GetConsumerGroup\x12(.tandem.admin.v1.GetConsumerGroupRequest\x1a).tandem.admin.v1.GetConsumerGroupResponse\"\x14\x92\xf5\x18\x10See Group:{name}\x12\x8d\x01\n" +
@@ -1053,24 +1063,25 @@ var file_tandem_admin_v1_consumer_group_service_proto_depIdxs = []int32{
 	16, // 14: tandem.admin.v1.UpdateConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.SettingsWarning
 	19, // 15: tandem.admin.v1.DeleteConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.Warning
 	14, // 16: tandem.admin.v1.DeleteIdleConsumerGroupsRequest.idle_for:type_name -> google.protobuf.Duration
-	15, // 17: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry.value:type_name -> tandem.configsync.v1.SubscriptionGroup
-	1,  // 18: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:input_type -> tandem.admin.v1.CreateConsumerGroupRequest
-	3,  // 19: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:input_type -> tandem.admin.v1.GetConsumerGroupRequest
-	5,  // 20: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:input_type -> tandem.admin.v1.ListConsumerGroupsRequest
-	7,  // 21: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:input_type -> tandem.admin.v1.UpdateConsumerGroupRequest
-	9,  // 22: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:input_type -> tandem.admin.v1.DeleteConsumerGroupRequest
-	11, // 23: tandem.admin.v1.ConsumerGroupService.DeleteIdleConsumerGroups:input_type -> tandem.admin.v1.DeleteIdleConsumerGroupsRequest
-	2,  // 24: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:output_type -> tandem.admin.v1.CreateConsumerGroupResponse
-	4,  // 25: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:output_type -> tandem.admin.v1.GetConsumerGroupResponse
-	6,  // 26: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:output_type -> tandem.admin.v1.ListConsumerGroupsResponse
-	8,  // 27: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:output_type -> tandem.admin.v1.UpdateConsumerGroupResponse
-	10, // 28: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:output_type -> tandem.admin.v1.DeleteConsumerGroupResponse
-	12, // 29: tandem.admin.v1.ConsumerGroupService.DeleteIdleConsumerGroups:output_type -> tandem.admin.v1.DeleteIdleConsumerGroupsResponse
-	24, // [24:30] is the sub-list for method output_type
-	18, // [18:24] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	19, // 17: tandem.admin.v1.DeleteIdleConsumerGroupsResponse.warnings:type_name -> tandem.admin.v1.Warning
+	15, // 18: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry.value:type_name -> tandem.configsync.v1.SubscriptionGroup
+	1,  // 19: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:input_type -> tandem.admin.v1.CreateConsumerGroupRequest
+	3,  // 20: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:input_type -> tandem.admin.v1.GetConsumerGroupRequest
+	5,  // 21: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:input_type -> tandem.admin.v1.ListConsumerGroupsRequest
+	7,  // 22: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:input_type -> tandem.admin.v1.UpdateConsumerGroupRequest
+	9,  // 23: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:input_type -> tandem.admin.v1.DeleteConsumerGroupRequest
+	11, // 24: tandem.admin.v1.ConsumerGroupService.DeleteIdleConsumerGroups:input_type -> tandem.admin.v1.DeleteIdleConsumerGroupsRequest
+	2,  // 25: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:output_type -> tandem.admin.v1.CreateConsumerGroupResponse
+	4,  // 26: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:output_type -> tandem.admin.v1.GetConsumerGroupResponse
+	6,  // 27: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:output_type -> tandem.admin.v1.ListConsumerGroupsResponse
+	8,  // 28: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:output_type -> tandem.admin.v1.UpdateConsumerGroupResponse
+	10, // 29: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:output_type -> tandem.admin.v1.DeleteConsumerGroupResponse
+	12, // 30: tandem.admin.v1.ConsumerGroupService.DeleteIdleConsumerGroups:output_type -> tandem.admin.v1.DeleteIdleConsumerGroupsResponse
+	25, // [25:31] is the sub-list for method output_type
+	19, // [19:25] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_consumer_group_service_proto_init() }

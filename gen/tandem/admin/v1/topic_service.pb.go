@@ -722,7 +722,7 @@ type DeleteTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The broker groups that have deleted the topic.
 	Brokers []string `protobuf:"bytes,1,rep,name=brokers,proto3" json:"brokers,omitempty"`
-	// Warnings with the code NO_SUCH_TOPIC.
+	// Warnings with the code NO_SUCH_TOPIC or UNREAD_MESSAGES.
 	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -36,6 +36,8 @@ type Warning struct {
 	// - STORED_ONLY: a value is stored for RocketMQ, and nothing in Tandem obeys it.
 	// - TIME_IN_FUTURE: a reset skips all stored messages, but none that arrive later.
 	// - TOPIC_FORBIDDEN: the list is empty because the caller has no right on the topic.
+	// - UNREAD_MESSAGES: a deletion would give up unread messages, or they could not be counted. Only `validate_only`
+	//   looks for them.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// What has happened, and what can be done about it, for people.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`

@@ -57,9 +57,13 @@ func TestTopic(t *testing.T) {
 	if r := configCtl(t, g, "", "topic", "get", "b", "-o", "json"); r.code != exitOK || !strings.HasPrefix(r.out, `{"name":"b","readQueues":16`) {
 		t.Errorf("%+v", r)
 	}
+	const question = `warning: not all unread messages could be counted: 1 of 1 broker groups failed: broker-a: no storage
+         of the broker group is known; start its nodes if they are down; else add the addresses of
+         its storages
+Consumers will not get its messages, nor the delayed ones. b has 16 queues for writers, permission rw. Delete it? [y/N] `
 	configCtl(t, g, "n\n", "topic", "delete", "b").want(t, exitFailed, "",
-		"Consumers will not get its messages, nor the delayed ones. b has 16 queues for writers, permission rw. Delete it? [y/N] tandemctl: not confirmed, nothing was done; use --yes to skip the question\n")
-	configCtl(t, g, "y\n", "topic", "delete", "b").want(t, exitOK, "the topic b is deleted\n", "Consumers will not get its messages, nor the delayed ones. b has 16 queues for writers, permission rw. Delete it? [y/N] ")
+		question+"tandemctl: not confirmed, nothing was done; use --yes to skip the question\n")
+	configCtl(t, g, "y\n", "topic", "delete", "b").want(t, exitOK, "the topic b is deleted\n", question)
 	configCtl(t, g, "", "topic", "delete", "c", "--yes", "-o", "json").want(t, exitOK, `{"deleted":"c"}`+"\n", "")
 	if r := configCtl(t, g, "", "topic", "get", "b"); r.code != exitFailed || !strings.Contains(r.err, "-> `list` shows what there is") {
 		t.Errorf("%+v", r)

@@ -35,6 +35,15 @@ func TestDeletions(t *testing.T) {
 	}
 
 	s.run("group delete mistyped --remove-offsets", exitFailed, "with its offsets", "nothing was done")
+	for line, warning := range map[string]string{
+		"topic delete orders":  "has messages unread by billing (4), mistyped (4), shipping (4)",
+		"group delete billing": "has unread messages in orders (4)",
+	} {
+		shown := strings.Join(strings.Fields(s.try(line).err), " ")
+		if before, _, asked := strings.Cut(shown, "[y/N]"); !asked || !strings.Contains(before, warning) {
+			t.Errorf("%s does not warn before it asks: %s", line, shown)
+		}
+	}
 	s.run("group delete mistyped --yes --if-etag 7", exitFailed)
 	s.run("offset lag", exitOK, "mistyped")
 	s.run("group delete mistyped --yes", exitOK)

@@ -245,17 +245,27 @@ func (k *entryCommands[E]) remove(short string, o *admin.ChangeOptions) *cobra.C
 					return err
 				}
 			}
+			if !yes {
+				k.warnOfDeletion(cmd.Context(), c, name, *o)
+			}
 			question := strings.TrimSuffix(k.question(name, first), "?") + in(c, holders...) + "?"
 			if err := k.a.confirm(yes, "%s", question); err != nil {
 				return err
 			}
 			done, err := k.of(c, k.a.broker).remove(cmd.Context(), name, *o)
-			return cmp.Or(k.deleted(c, name, done), err)
+			return cmp.Or(k.deleted(c, name, done.GetBrokers()), err)
 		})
 	})
 	yesFlag(cmd, &yes)
 	etagFlag(cmd, &o.Etag)
 	return cmd
+}
+
+// warnOfDeletion shows the unread messages that a deletion would give up.
+func (k *entryCommands[E]) warnOfDeletion(ctx context.Context, c *adminAPI, name string, o admin.ChangeOptions) {
+	o.DryRun = true
+	preview, _ := k.of(c, k.a.broker).remove(ctx, name, o) // The deletion itself reports an error.
+	k.a.showWarnings(preview.GetWarnings())
 }
 
 // withoutEntry goes on with a deletion whose entry could not be read. It returns the broker groups that still have a
@@ -268,9 +278,9 @@ func (k *entryCommands[E]) withoutEntry(
 		return nil, read
 	}
 	o.DryRun = true
-	holders, err := k.of(c, k.a.broker).remove(ctx, name, o)
-	if len(holders) > 0 {
-		return holders, nil
+	found, err := k.of(c, k.a.broker).remove(ctx, name, o)
+	if len(found.GetBrokers()) > 0 {
+		return found.GetBrokers(), nil
 	}
 	if errdefs.ClassOf(err) == errdefs.NotFound {
 		const etagOfNoEntry = 1 // The user has not agreed to delete an entry that is created meanwhile.

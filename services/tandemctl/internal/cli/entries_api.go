@@ -21,7 +21,13 @@ type entryAPI[E admin.Entry] interface {
 	list(ctx context.Context, prefix string) (rows []admin.In[E], _ error)
 	create(ctx context.Context, e E, o admin.ChangeOptions) (changedEntry[E], error)
 	update(ctx context.Context, e E, mask []string, o admin.ChangeOptions) (changedEntry[E], error)
-	remove(ctx context.Context, name string, o admin.ChangeOptions) (brokers []string, _ error)
+	remove(ctx context.Context, name string, o admin.ChangeOptions) (deletedEntry, error)
+}
+
+// deletedEntry is the answer to the deletion of a topic or a consumer group.
+type deletedEntry interface {
+	GetBrokers() []string
+	GetWarnings() []*adminv1.Warning
 }
 
 // changedEntry is an entry in the broker groups that have taken a change.
@@ -82,10 +88,9 @@ func (s topicAPI) update(
 	return changedEntry[*config.Topic]{rows, resp.GetPrevious().GetBrokers(), resp.GetWarnings()}, err
 }
 
-func (s topicAPI) remove(ctx context.Context, name string, o admin.ChangeOptions) ([]string, error) {
-	resp, err := adminapi.Achieved(s.client.DeleteTopic(ctx,
+func (s topicAPI) remove(ctx context.Context, name string, o admin.ChangeOptions) (deletedEntry, error) {
+	return adminapi.Achieved(s.client.DeleteTopic(ctx,
 		&adminv1.DeleteTopicRequest{Name: name, IfEtag: o.Etag, Broker: s.broker, ValidateOnly: o.DryRun}))
-	return resp.GetBrokers(), err
 }
 
 type groupAPI struct {
@@ -132,9 +137,8 @@ func (s groupAPI) update(
 	return changedEntry[*config.Group]{rows, resp.GetPrevious().GetBrokers(), resp.GetWarnings()}, err
 }
 
-func (s groupAPI) remove(ctx context.Context, name string, o admin.ChangeOptions) ([]string, error) {
-	resp, err := adminapi.Achieved(s.client.DeleteConsumerGroup(ctx, &adminv1.DeleteConsumerGroupRequest{
+func (s groupAPI) remove(ctx context.Context, name string, o admin.ChangeOptions) (deletedEntry, error) {
+	return adminapi.Achieved(s.client.DeleteConsumerGroup(ctx, &adminv1.DeleteConsumerGroupRequest{
 		Name: name, IfEtag: o.Etag, Broker: s.broker, ValidateOnly: o.DryRun, RemoveOffsets: o.RemoveOffsets,
 	}))
-	return resp.GetBrokers(), err
 }
