@@ -335,11 +335,13 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 		return t.of(c).Update(ctx, s.entry, []string{"*"}, true, config.Condition{})
 	}
 	e, err := t.of(c).Create(ctx, s.entry, nil)
-	if !clustered || errdefs.ClassOf(err) != errdefs.AlreadyExists {
-		return e, err
+	if clustered && errdefs.ClassOf(err) == errdefs.AlreadyExists {
+		if e, err = t.of(c).Get(ctx, s.entry.GetName()); err == nil && !t.same(e, s.entry) {
+			return nil, ErrExistsOtherwise.WithMsg("%s exists with other settings", entryTitle(e))
+		}
 	}
-	if e, err = t.of(c).Get(ctx, s.entry.GetName()); err == nil && !t.same(e, s.entry) {
-		return nil, ErrExistsOtherwise.WithMsg("%s exists with other settings", entryTitle(e))
+	if errdefs.ClassOf(err) == errdefs.NotFound { // The read has met a slave that lags, or has followed a deletion.
+		return nil, config.ErrOutcomeUnknown.WithMsg("%s existed, but could not be read", entryTitle(s.entry)).Wrap(err)
 	}
 	return e, err
 }

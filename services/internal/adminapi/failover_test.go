@@ -86,6 +86,22 @@ func TestAChangeWhoseAnswerIsLostIsUnavailableAndCanBeRepeated(t *testing.T) {
 	}
 }
 
+func TestACreationThatCannotReadItsEntryIsUnavailable(t *testing.T) {
+	g := configtest.Start(t, 1)
+	topics := adminv1.NewTopicServiceClient(apiOfGroups(t, nil, g).ClientConnInterface)
+	req := &adminv1.CreateTopicRequest{Topic: &config.Topic{Name: "t"}}
+	testkit.Must(t, errorOnly(topics.CreateTopic(t.Context(), req)))
+	g.BeforeCall(func(_ *configtest.Node, method string) error {
+		if method == "GetTopic" { // So answers a slave that lags while the master is lost.
+			return errdefs.New(errdefs.NotFound, "ENTRY_NOT_FOUND", "there is no such topic")
+		}
+		return nil
+	})
+	if _, err := topics.CreateTopic(t.Context(), req); status.Code(err) != codes.Unavailable {
+		t.Errorf("the repeat ends with %v", err)
+	}
+}
+
 func TestOnlyTheErrorsOfAFailoverBecomeUnavailable(t *testing.T) {
 	broken := func(code codes.Code) error { return grpcx.FromStatus(status.Error(code, "the stream has ended")) }
 	for _, c := range []struct {
