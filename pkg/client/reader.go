@@ -70,14 +70,16 @@ type DeliveryState = storagev1.DeliveryState
 
 // DeliveryState returns the state of the delayed or half message whose record starts at the given byte offset of the
 // commit log. It returns 0 for any other record, and for a message that has ended so long ago that the node has
-// forgotten how.
-func (r *Reader) DeliveryState(ctx context.Context, offset int64) (state DeliveryState, err error) {
+// forgotten how. It also returns when a delayed message is due; that time is zero for any other record.
+func (r *Reader) DeliveryState(ctx context.Context, offset int64) (state DeliveryState, due time.Time, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) error {
 		resp, err := n.Msg.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset, WithDeliveryState: true})
-		state = resp.GetDeliveryState()
+		if state = resp.GetDeliveryState(); resp.GetDeliveryTimestamp() > 0 {
+			due = time.UnixMilli(resp.GetDeliveryTimestamp())
+		}
 		return err
 	})
-	return state, err
+	return state, due, err
 }
 
 // GetByKeyRequest says what Reader.GetByKey searches for. Topic and Key are required.

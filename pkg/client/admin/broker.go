@@ -28,6 +28,7 @@ type Broker struct {
 	Nodes
 
 	o           Options
+	refusal     error      // If it is not nil, it is returned in place of any client.
 	mu          sync.Mutex // guards the following
 	storage     *client.Client
 	config      *config.Client
@@ -80,6 +81,9 @@ func dialOnce[C any](b *Broker, at **C, dial func() (*C, error)) (_ *C, err erro
 	defer b.mu.Unlock()
 	if b.closed {
 		return nil, nodes.ErrClosed
+	}
+	if b.refusal != nil {
+		return nil, b.refusal
 	}
 	if *at == nil {
 		*at, err = dial()

@@ -33,6 +33,8 @@ type Cluster struct {
 	isView bool          // For has made it.
 
 	patience time.Duration // If it is not 0, Status uses it in place of Options.Patience.
+
+	skip func(broker string) error // See Skipping. It may be nil.
 }
 
 // topology is what all views of a cluster share.
@@ -92,7 +94,7 @@ func open(ctx context.Context, addresses []string, o Options, find func(*Cluster
 // acts on one broker group unless broker is "". Its results show only what the caller may see, whereas its safety checks
 // see everything. The server checks the right to make the call. The view shares the connections, and is not closed.
 func (c *Cluster) For(broker string, caller *authz.Caller) (*Cluster, error) {
-	view := &Cluster{topology: c.topology, o: c.o, caller: caller, isView: true}
+	view := &Cluster{topology: c.topology, o: c.o, caller: caller, isView: true, skip: c.skip}
 	if broker != "" {
 		if _, err := c.Broker(broker); err != nil {
 			return nil, err
@@ -198,7 +200,7 @@ func (c *Cluster) Clustered() bool { return c.Layout().Clustered }
 func (c *Cluster) everyBroker() []*Broker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.all)
+	return c.withSkipped(slices.Clone(c.all))
 }
 
 // Brokers returns the broker groups that calls act on, by name: all of them, or the one in Options.Broker.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -159,6 +160,27 @@ func (c *Cluster) EachDeadLetter(ctx context.Context, q DeadLetterQuery, f func(
 	return nil
 }
 
+// DeadLetterOf returns a message of a topic %DLQ%group as a dead letter. It returns nil for any other message, and for
+// one that only the archive has.
+func (c *Cluster) DeadLetterOf(ctx context.Context, m Message) (*DeadLetter, error) {
+	group, isDead := strings.CutPrefix(m.GetMessage().GetTopic(), rocketmq.DeadLetterPrefix)
+	if !isDead {
+		return nil, nil
+	}
+	b, err := c.Broker(m.Broker)
+	if err != nil {
+		return nil, err
+	}
+	queues, err := c.chooseDeadLetters(ctx, b, DeadLetterQuery{Group: group})
+	for _, dq := range queues {
+		at := m.GetQueueOffset()
+		if dq.GetQueueId() == m.GetMessage().GetQueueId() && at >= dq.GetBegin() && at < dq.GetEnd() {
+			return new(dq.letter(m.StoredMessage)), nil
+		}
+	}
+	return nil, err
+}
+
 // deadQueue is a queue of dead letters. It is read at the master whose log the coordinator has described.
 type deadQueue struct {
 	*configsyncv1.DeadLetterQueue
@@ -241,7 +263,10 @@ func wasResent(q *configsyncv1.DeadLetterQueue, offset int64) bool {
 // key would start the key index of the node, which then costs each message some time.
 func (dq *deadQueue) chooseIDs(ctx context.Context, s span, ids []string) error {
 	dq.ids, dq.chosen = map[int64]string{}, nil
-	ids = slices.Sorted(slices.Values(ids))
+	asked := map[string]string{} // Each id also stands for its upper case, as in a search for messages.
+	for _, id := range ids {
+		asked[id], asked[strings.ToUpper(id)] = id, id
+	}
 	for ; s.begin < s.end; s.begin += maxRead {
 		req := &storagev1.GetHeadsRequest{}
 		for at := s.begin; at < min(s.end, s.begin+maxRead); at++ {
@@ -252,14 +277,15 @@ func (dq *deadQueue) chooseIDs(ctx context.Context, s span, ids []string) error 
 			return err
 		}
 		for i, head := range resp.GetHeads() {
-			if _, wanted := slices.BinarySearch(ids, head.GetMessageId()); !wanted {
+			id, wanted := asked[head.GetMessageId()]
+			if !wanted {
 				continue
 			}
 			at := s.begin + int64(i)
 			if shown, err := dq.showsID(ctx, at); err != nil {
 				return err
 			} else if shown {
-				dq.ids[at], dq.chosen = head.GetMessageId(), append(dq.chosen, span{at, at + 1})
+				dq.ids[at], dq.chosen = id, append(dq.chosen, span{at, at + 1})
 			}
 		}
 	}

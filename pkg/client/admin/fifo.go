@@ -57,6 +57,9 @@ func remaps(before, after []*config.Topic) bool {
 
 // reviewTopic spares the broker groups that are being retired, and guards the order of a FIFO topic.
 func (c *Cluster) reviewTopic(ctx context.Context, steps []*step[*config.Topic], o ChangeOptions) error {
+	if err := refuseReservedName(steps, o); err != nil {
+		return err
+	}
 	if err := c.spareRetiring(ctx, steps, o); err != nil {
 		return err
 	}

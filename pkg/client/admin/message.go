@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strconv"
+	"time"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -23,6 +24,8 @@ type Message struct {
 	// Delivery says what has become of a delayed or half message. A search for an id in all topics sets it, and so does
 	// Cluster.WithDeliveryState.
 	Delivery client.DeliveryState
+	// Due is when a delayed message is or was to be delivered. It is set with Delivery, except by nodes of 0.9.0.
+	Due time.Time
 }
 
 func (m Message) property(name string) string { return m.GetMessage().GetProperties()[name] }
@@ -88,7 +91,7 @@ func (c *Cluster) WithDeliveryState(ctx context.Context, m Message) Message {
 	}
 	if b, err := c.Broker(m.Broker); err == nil {
 		if r, err := c.readerOf(b); err == nil {
-			m.Delivery, _ = r.unchecked.DeliveryState(ctx, m.GetOffset())
+			m.Delivery, m.Due, _ = r.unchecked.DeliveryState(ctx, m.GetOffset())
 		}
 	}
 	return m

@@ -28,6 +28,7 @@ func messageOf(m admin.Message) *adminv1.Message {
 		StoreTime: timestamppb.New(time.UnixMilli(m.GetStoreTimestamp())), ReconsumeTimes: m.GetReconsumeTimes(),
 		Body: bytes.Clone(body[:min(len(body), bodyPiece)]), BodySize: int64(len(body)),
 		StoredSize: m.GetSize(), StoreHost: m.GetStoreHost(), DeliveryState: adminv1.DeliveryState(m.Delivery),
+		DeliveryTime: grpcx.Timestamp(m.Due),
 	}
 	if born := timestamppb.New(time.UnixMilli(sent.GetBornTimestamp())); born.IsValid() {
 		out.BornTime = born
@@ -64,8 +65,12 @@ func MessageFrom(m *adminv1.Message) admin.Message {
 		BornHost: m.GetBornHost(), ReconsumeTimes: m.GetReconsumeTimes(), OffsetMessageId: m.GetOffsetMessageId(),
 		Size: m.GetStoredSize(), StoreHost: m.GetStoreHost(),
 	}
-	state := client.DeliveryState(m.GetDeliveryState())
-	return admin.Message{Broker: at.GetBroker(), StoredMessage: stored, Delivery: state}
+	out := admin.Message{Broker: at.GetBroker(), StoredMessage: stored}
+	out.Delivery = client.DeliveryState(m.GetDeliveryState())
+	if due := m.GetDeliveryTime(); due != nil {
+		out.Due = due.AsTime()
+	}
+	return out
 }
 
 var outcomeStates = map[admin.State]adminv1.MessageOutcome_State{

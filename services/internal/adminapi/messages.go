@@ -34,7 +34,7 @@ func (s messageService) FindMessages(
 		found, more, err := c.FindMessagePage(ctx, search, p.ofMessages())
 		out := &response{}
 		if err == nil && len(found) == 0 {
-			out.Warnings = unknownTopic(ctx, c, "topic", req.GetTopic())
+			out.Warnings, _ = ExplainEmptySearch(ctx, c, search)
 		}
 		if out.Missing, err = missingOf(err); err != nil {
 			return nil, err

@@ -221,6 +221,8 @@ type Message struct {
 	// What has become of a delayed or transactional message. A search by `message_id` sets it for the record that has
 	// waited. Once the message is delivered or committed, such a search returns its copy in the topic instead.
 	DeliveryState DeliveryState `protobuf:"varint,18,opt,name=delivery_state,json=deliveryState,proto3,enum=tandem.admin.v1.DeliveryState" json:"delivery_state,omitempty"`
+	// When a delayed message is or was due. It comes with `delivery_state`.
+	DeliveryTime  *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=delivery_time,json=deliveryTime,proto3" json:"delivery_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +381,13 @@ func (x *Message) GetDeliveryState() DeliveryState {
 		return x.DeliveryState
 	}
 	return DeliveryState_DELIVERY_STATE_UNSPECIFIED
+}
+
+func (x *Message) GetDeliveryTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeliveryTime
+	}
+	return nil
 }
 
 // MessagePosition is the place of a message in the cluster.
@@ -722,7 +731,7 @@ var File_tandem_admin_v1_message_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtandem/admin/v1/message.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x06\n" +
+	"\x1dtandem/admin/v1/message.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf0\x06\n" +
 	"\aMessage\x12<\n" +
 	"\bposition\x18\x01 \x01(\v2 .tandem.admin.v1.MessagePositionR\bposition\x12\x1d\n" +
 	"\n" +
@@ -748,7 +757,8 @@ const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"storedSize\x12\x1d\n" +
 	"\n" +
 	"store_host\x18\x11 \x01(\tR\tstoreHost\x12E\n" +
-	"\x0edelivery_state\x18\x12 \x01(\x0e2\x1e.tandem.admin.v1.DeliveryStateR\rdeliveryState\x1a=\n" +
+	"\x0edelivery_state\x18\x12 \x01(\x0e2\x1e.tandem.admin.v1.DeliveryStateR\rdeliveryState\x12?\n" +
+	"\rdelivery_time\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\fdeliveryTime\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x01\n" +
@@ -834,16 +844,17 @@ var file_tandem_admin_v1_message_proto_depIdxs = []int32{
 	8,  // 3: tandem.admin.v1.Message.store_time:type_name -> google.protobuf.Timestamp
 	4,  // 4: tandem.admin.v1.Message.outcomes:type_name -> tandem.admin.v1.MessageOutcome
 	0,  // 5: tandem.admin.v1.Message.delivery_state:type_name -> tandem.admin.v1.DeliveryState
-	1,  // 6: tandem.admin.v1.MessageOutcome.state:type_name -> tandem.admin.v1.MessageOutcome.State
-	8,  // 7: tandem.admin.v1.MessageOutcome.next_delivery_time:type_name -> google.protobuf.Timestamp
-	2,  // 8: tandem.admin.v1.DeadLetter.message:type_name -> tandem.admin.v1.Message
-	8,  // 9: tandem.admin.v1.DeadLetterFilter.since:type_name -> google.protobuf.Timestamp
-	8,  // 10: tandem.admin.v1.DeadLetterFilter.until:type_name -> google.protobuf.Timestamp
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	8,  // 6: tandem.admin.v1.Message.delivery_time:type_name -> google.protobuf.Timestamp
+	1,  // 7: tandem.admin.v1.MessageOutcome.state:type_name -> tandem.admin.v1.MessageOutcome.State
+	8,  // 8: tandem.admin.v1.MessageOutcome.next_delivery_time:type_name -> google.protobuf.Timestamp
+	2,  // 9: tandem.admin.v1.DeadLetter.message:type_name -> tandem.admin.v1.Message
+	8,  // 10: tandem.admin.v1.DeadLetterFilter.since:type_name -> google.protobuf.Timestamp
+	8,  // 11: tandem.admin.v1.DeadLetterFilter.until:type_name -> google.protobuf.Timestamp
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_message_proto_init() }

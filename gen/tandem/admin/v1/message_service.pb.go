@@ -30,7 +30,7 @@ type FindMessagesRequest struct {
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
 	// The topic. It may be empty with a `message_id`, and then the message's retries and dead letters are found too.
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
-	// The id that the producer got. Without a topic, it may also be an offset message id.
+	// The id that the producer got. Without a topic, it may also be an offset message id. It may be in lower case.
 	MessageId string `protobuf:"bytes,3,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// One of the message's keys. It cannot be combined with `message_id`.
 	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
@@ -167,7 +167,7 @@ type FindMessagesResponse struct {
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The broker groups that have not answered. The page lacks their entries.
 	Missing []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
-	// Warnings with the code NO_SUCH_TOPIC.
+	// Warnings with the codes NO_SUCH_TOPIC and NOT_IN_TOPIC, if nothing is found.
 	Warnings      []*Warning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -36,8 +36,8 @@ const (
 type TopicServiceClient interface {
 	// CreateTopic creates a topic in each broker group that is not being retired. A broker group that has it with the
 	// same settings counts as done, and one that has it with other settings fails with EXISTS_OTHERWISE. The call fails
-	// with FIFO_HAS_LAG if it would add a broker group to a FIFO or LITE topic whose order could break, and with
-	// BROKER_RETIRING if `broker` is being retired.
+	// with FIFO_HAS_LAG if it would add a broker group to a FIFO or LITE topic whose order could break, with
+	// BROKER_RETIRING if `broker` is being retired, and with RESERVED_NAME for the name of a system topic.
 	CreateTopic(ctx context.Context, in *CreateTopicRequest, opts ...grpc.CallOption) (*CreateTopicResponse, error)
 	// GetTopic returns the settings of a topic. It fails with ENTRY_NOT_FOUND if no broker group has the topic.
 	GetTopic(ctx context.Context, in *GetTopicRequest, opts ...grpc.CallOption) (*GetTopicResponse, error)
@@ -134,8 +134,8 @@ func (c *topicServiceClient) GetTopicSize(ctx context.Context, in *GetTopicSizeR
 type TopicServiceServer interface {
 	// CreateTopic creates a topic in each broker group that is not being retired. A broker group that has it with the
 	// same settings counts as done, and one that has it with other settings fails with EXISTS_OTHERWISE. The call fails
-	// with FIFO_HAS_LAG if it would add a broker group to a FIFO or LITE topic whose order could break, and with
-	// BROKER_RETIRING if `broker` is being retired.
+	// with FIFO_HAS_LAG if it would add a broker group to a FIFO or LITE topic whose order could break, with
+	// BROKER_RETIRING if `broker` is being retired, and with RESERVED_NAME for the name of a system topic.
 	CreateTopic(context.Context, *CreateTopicRequest) (*CreateTopicResponse, error)
 	// GetTopic returns the settings of a topic. It fails with ENTRY_NOT_FOUND if no broker group has the topic.
 	GetTopic(context.Context, *GetTopicRequest) (*GetTopicResponse, error)

@@ -27,6 +27,7 @@ type Warning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A stable name for programs. More names may be added.
 	//
+	// - NOT_IN_TOPIC: a delayed or transactional message matches a search, but has not entered its topic.
 	// - NO_MEMBERS: resent messages wait until a push or simple consumer of the consumer group runs.
 	// - NO_SUCH_ACCOUNT, NO_SUCH_GROUP, NO_SUCH_TOPIC: the name did not exist before the call.
 	// - NO_SUCH_RULE: the account had no rule with these actions on exactly this resource.

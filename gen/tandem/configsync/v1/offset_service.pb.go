@@ -1336,6 +1336,8 @@ type Lag struct {
 	Unsubscribed bool `protobuf:"varint,12,opt,name=unsubscribed,proto3" json:"unsubscribed,omitempty"`
 	// Set if the request has max_idle_groups.
 	Activity *GroupActivity `protobuf:"bytes,13,opt,name=activity,proto3" json:"activity,omitempty"`
+	// It changes with each reset of the row's offsets, so that a jump of the lag can be told from consumption.
+	ResetEpoch uint32 `protobuf:"varint,14,opt,name=reset_epoch,json=resetEpoch,proto3" json:"reset_epoch,omitempty"`
 	// The row is about broadcasting consumers; see with_broadcasters.
 	Broadcasting  bool `protobuf:"varint,30,opt,name=broadcasting,proto3" json:"broadcasting,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1461,6 +1463,13 @@ func (x *Lag) GetActivity() *GroupActivity {
 		return x.Activity
 	}
 	return nil
+}
+
+func (x *Lag) GetResetEpoch() uint32 {
+	if x != nil {
+		return x.ResetEpoch
+	}
+	return 0
 }
 
 func (x *Lag) GetBroadcasting() bool {
@@ -2286,7 +2295,7 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"afterGroup\x12\x1d\n" +
 	"\n" +
 	"last_group\x18\f \x01(\tR\tlastGroup\x12+\n" +
-	"\x11with_broadcasters\x18\x1e \x01(\bR\x10withBroadcasters\"\xe2\x03\n" +
+	"\x11with_broadcasters\x18\x1e \x01(\bR\x10withBroadcasters\"\x83\x04\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -2303,7 +2312,9 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\x121\n" +
 	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\x12\"\n" +
 	"\funsubscribed\x18\f \x01(\bR\funsubscribed\x12?\n" +
-	"\bactivity\x18\r \x01(\v2#.tandem.configsync.v1.GroupActivityR\bactivity\x12\"\n" +
+	"\bactivity\x18\r \x01(\v2#.tandem.configsync.v1.GroupActivityR\bactivity\x12\x1f\n" +
+	"\vreset_epoch\x18\x0e \x01(\rR\n" +
+	"resetEpoch\x12\"\n" +
 	"\fbroadcasting\x18\x1e \x01(\bR\fbroadcasting\"\x87\x03\n" +
 	"\aLiteLag\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x03R\x06topics\x12\x16\n" +

@@ -1966,7 +1966,7 @@ type GetByOffsetRequest struct {
 	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Its size where the caller knows it, bytes; 0 where not.
 	Size int32 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	// Asks for the response's `delivery_state`.
+	// Asks for the response's `delivery_state` and `delivery_timestamp`.
 	WithDeliveryState bool `protobuf:"varint,3,opt,name=with_delivery_state,json=withDeliveryState,proto3" json:"with_delivery_state,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2028,8 +2028,10 @@ type GetByOffsetResponse struct {
 	Message *StoredMessage         `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
 	// What has become of a delayed or half message, if the request asks for that.
 	DeliveryState DeliveryState `protobuf:"varint,2,opt,name=delivery_state,json=deliveryState,proto3,enum=tandem.storage.v1.DeliveryState" json:"delivery_state,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// When a delayed message is or was due, in milliseconds since 1970. It comes with `delivery_state`.
+	DeliveryTimestamp int64 `protobuf:"varint,3,opt,name=delivery_timestamp,json=deliveryTimestamp,proto3" json:"delivery_timestamp,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GetByOffsetResponse) Reset() {
@@ -2074,6 +2076,13 @@ func (x *GetByOffsetResponse) GetDeliveryState() DeliveryState {
 		return x.DeliveryState
 	}
 	return DeliveryState_DELIVERY_STATE_UNSPECIFIED
+}
+
+func (x *GetByOffsetResponse) GetDeliveryTimestamp() int64 {
+	if x != nil {
+		return x.DeliveryTimestamp
+	}
+	return 0
 }
 
 type ListQueuesRequest struct {
@@ -3529,10 +3538,11 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x12GetByOffsetRequest\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x05R\x04size\x12.\n" +
-	"\x13with_delivery_state\x18\x03 \x01(\bR\x11withDeliveryState\"\x9a\x01\n" +
+	"\x13with_delivery_state\x18\x03 \x01(\bR\x11withDeliveryState\"\xc9\x01\n" +
 	"\x13GetByOffsetResponse\x12:\n" +
 	"\amessage\x18\x01 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\x12G\n" +
-	"\x0edelivery_state\x18\x02 \x01(\x0e2 .tandem.storage.v1.DeliveryStateR\rdeliveryState\"\x98\x02\n" +
+	"\x0edelivery_state\x18\x02 \x01(\x0e2 .tandem.storage.v1.DeliveryStateR\rdeliveryState\x12-\n" +
+	"\x12delivery_timestamp\x18\x03 \x01(\x03R\x11deliveryTimestamp\"\x98\x02\n" +
 	"\x11ListQueuesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +

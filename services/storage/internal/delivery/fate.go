@@ -64,6 +64,14 @@ func (s *Service) FateOf(ctx context.Context, v *record.View) (Fate, error) {
 	return s.fateOfProvisional(ctx, v, last)
 }
 
+// DueOf returns when the message of a delayed record is due, in Unix ms. It returns 0 for any other record.
+func (s *Service) DueOf(v *record.View) int64 {
+	if e, waits := s.o.Rules.EntryOf(v); waits && e.Queue != waiting.Halves {
+		return e.Due
+	}
+	return 0
+}
+
 // fateOfProvisional tells a give-up from the rollback of a check by the copy that it leaves. A node without a key index
 // calls both a rollback. last is the newest record of the transaction.
 func (s *Service) fateOfProvisional(ctx context.Context, half *record.View, last waiting.Entry) (Fate, error) {

@@ -79,8 +79,11 @@ type MessageServer struct {
 	MaxBatch int
 	// Deletions is set before RecordTopicDeletion is called.
 	Deletions Deletions
-	// FateOf says what has become of a delayed or half message. It is set before GetByOffset is asked for that.
-	FateOf func(context.Context, *record.View) (delivery.Fate, error)
+	// Delivery knows about delayed and half messages. It is set before GetByOffset is asked for their state.
+	Delivery interface {
+		FateOf(ctx context.Context, v *record.View) (delivery.Fate, error)
+		DueOf(v *record.View) int64
+	}
 
 	store      Store
 	dispatched func() *watermark.Mark
@@ -238,11 +241,11 @@ func (s *MessageServer) GetByOffset(
 	}
 	resp := &storagev1.GetByOffsetResponse{Message: storedOf([]store.Record{r})[0]}
 	if req.GetWithDeliveryState() {
-		fate, err := s.FateOf(ctx, &r.View)
+		fate, err := s.Delivery.FateOf(ctx, &r.View)
 		if err != nil {
 			return nil, err
 		}
-		resp.DeliveryState = storagev1.DeliveryState(fate)
+		resp.DeliveryState, resp.DeliveryTimestamp = storagev1.DeliveryState(fate), s.Delivery.DueOf(&r.View)
 	}
 	return resp, nil
 }

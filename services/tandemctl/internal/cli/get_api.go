@@ -18,7 +18,9 @@ type proxiedSearch struct {
 	*adminAPI
 
 	broker string
-	search admin.Search // FindMessages sets it.
+	// FindMessages sets these.
+	search   admin.Search
+	warnings []*adminv1.Warning
 }
 
 // FindMessages implements messageFinder.
@@ -42,6 +44,7 @@ func (p *proxiedSearch) FindMessages(ctx context.Context, s admin.Search) (found
 			}
 			found = append(found, adminapi.MessageFrom(m))
 		}
+		p.warnings = resp.GetWarnings()
 		missing, req.PageToken = addMissing(missing, resp.GetMissing()), resp.GetNextPageToken()
 	}
 	return found, more, p.missing(missing)

@@ -3,12 +3,15 @@ package cli
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
 // keyFlags are the flags of get that search.
@@ -104,13 +107,25 @@ type messageFinder interface {
 func (a *app) getFound(ctx context.Context, f *readFlags, s admin.Search) error {
 	return a.withNodesOrAPI(ctx, func(c *admin.Cluster) error {
 		return a.search(ctx, c, f, s, func() error {
+			warnings, _ := adminapi.ExplainEmptySearch(ctx, c, s)
+			a.showWithheld(warnings)
 			_, err := a.clusterQueues(ctx, c, f)
 			return err
 		})
 	}, func(api *adminAPI) error {
 		p := &proxiedSearch{adminAPI: api, broker: a.broker}
-		return a.search(ctx, p, f, s, func() error { return p.checkTopic(ctx, f.topic) })
+		return a.search(ctx, p, f, s, func() error {
+			a.showWithheld(p.warnings)
+			return p.checkTopic(ctx, f.topic)
+		})
 	})
+}
+
+// showWithheld names the matches that have not entered the topic. The command has its own words for an unknown topic.
+func (a *app) showWithheld(warnings []*adminv1.Warning) {
+	a.showWarnings(slices.DeleteFunc(warnings, func(w *adminv1.Warning) bool {
+		return w.GetCode() != adminapi.WarnNotInTopic
+	}))
 }
 
 // search prints what a search finds. If that is nothing, checkTopic says whether the topic is mistyped.

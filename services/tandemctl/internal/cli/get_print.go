@@ -33,7 +33,8 @@ type messageExtras struct {
 	BodyText  *string            `json:"bodyText,omitempty"`
 	Groups    []admin.GroupState `json:"groups,omitempty"`
 
-	DeliveryState string `json:"deliveryState,omitempty"`
+	DeliveryState string    `json:"deliveryState,omitempty"`
+	DeliveryTime  time.Time `json:"deliveryTime,omitzero"`
 }
 
 func (p *foundPrinter) print(m admin.Message, states ...admin.GroupState) error {
@@ -44,7 +45,7 @@ func (p *foundPrinter) print(m admin.Message, states ...admin.GroupState) error 
 		_, err := fmt.Fprintf(p.a.out, "%s\n", m.GetMessage().GetBody())
 		return err
 	case p.a.json():
-		extras := messageExtras{MessageID: m.ID(), TraceID: m.TraceID(), Groups: states}
+		extras := messageExtras{MessageID: m.ID(), TraceID: m.TraceID(), Groups: states, DeliveryTime: m.Due.UTC()}
 		if plain && utf8.Valid(body) {
 			extras.BodyText = new(string(body))
 		}
@@ -60,6 +61,9 @@ func (p *foundPrinter) print(m admin.Message, states ...admin.GroupState) error 
 	queue, offset := itoa(m.GetMessage().GetQueueId()), itoa(m.GetQueueOffset())
 	if waits && p.f.topic == "" {
 		topic, queue, offset = topic+" ("+m.DeliveryWords()+")", "-", "-"
+		if !m.Due.IsZero() {
+			topic += " due " + stamp(m.Due.UnixMilli())
+		}
 	}
 	p.traced = p.traced || m.TraceID() != ""
 	p.lite, p.prioritized = p.lite || m.LiteTopic() != "", p.prioritized || m.Priority() != ""

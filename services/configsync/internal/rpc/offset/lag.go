@@ -212,7 +212,7 @@ func (r *lagRowBuilder) queueLags(
 		l := &configsyncv1.Lag{
 			Group: group, Topic: topic, QueueId: at.Queue, Offset: at.Offset, MinOffset: b.Min, MaxOffset: b.Max,
 			Hidden:       config != nil && (at.Queue >= config.ReadQueues || config.Perm&entry.PermRead == 0),
-			Unsubscribed: unsubscribed,
+			Unsubscribed: unsubscribed, ResetEpoch: at.ResetEpoch,
 		}
 		if bounds == nil {
 			l.MinOffset, l.MaxOffset, l.Lag = -1, -1, -1

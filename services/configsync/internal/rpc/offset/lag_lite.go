@@ -305,6 +305,7 @@ func (s *Service) liteGroupLag(
 			lag, removed = s.Coordinator.LagAndLoss(group, rocketmq.LiteQueue(parent, name), at, t.Bounds)
 		}
 		sum.add(name, t, at.Offset, lag, removed)
+		sum.total.ResetEpoch = max(sum.total.GetResetEpoch(), at.ResetEpoch)
 	}
 	sum.trimCandidates()
 	s.fillLiteStoreTimes(ctx, parent, sum.laggingTopics)

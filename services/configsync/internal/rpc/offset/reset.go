@@ -203,7 +203,8 @@ func checkInBounds(offset int64, queue int32, b storageclient.Bounds, known bool
 	case offset < 0:
 		return errdefs.Invalid("offset", "%d is negative", offset)
 	case known && offset > b.Max:
-		return storageclient.ErrBeyondEnd.With("queue_id", queue).With("offset", offset).With("end", b.Max)
+		return storageclient.ErrBeyondEnd.With("queue_id", queue).With("offset", offset).With("end", b.Max).
+			WithRemedy("name an offset up to %d", b.Max)
 	}
 	return nil
 }

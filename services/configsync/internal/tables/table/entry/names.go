@@ -53,7 +53,7 @@ func validateName(field, name string, limit int) error {
 		return ErrName.WithField(field).WithMsg("the name is empty").WithRemedy("give it 1 to %d characters", limit)
 	}
 	if at, char := rocketmq.Illegal(name); at >= 0 {
-		return ErrName.WithField(field).WithMsg("character %q at position %d of the name", char, at).
+		return ErrName.WithField(field).WithMsg("the name has the character %q at position %d", char, at).
 			WithRemedy("use letters, digits, %%, |, - and _")
 	}
 	if len(name) > limit {
