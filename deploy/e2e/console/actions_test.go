@@ -158,6 +158,10 @@ func testActions(t *testing.T) {
 		{"send", o.send},
 		{"reset", o.reset},
 		{"delayed messages and nodes", o.waiting},
+		{"searches", o.searches},
+		{"content", o.content},
+		{"a reset is no consumption", o.skipping},
+		{"delete", o.deletion},
 		{"without the right", o.denied},
 	} {
 		if !t.Run(scene.name, func(t *testing.T) { scene.play(t, tab.in(t)) }) {
@@ -302,6 +306,7 @@ func (o *office) denied(t *testing.T, b *browser) {
 	}{
 		{"/topic/create", "Create on Topic:returns", []string{"name", "returns"}},
 		{"/topic/change?name=orders", "Update on Topic:orders", []string{"perm", "r"}},
+		{"/topic/delete?name=orders", "Delete on Topic:orders", nil},
 		{"/group/create", "Create on Group:audit", []string{"name", "audit"}},
 		{"/group/change?name=billing", "Update on Group:billing", []string{"consume_enable", "yes"}},
 		{"/send?topic=orders", "Pub on Topic:orders", []string{"body", "forbidden"}},

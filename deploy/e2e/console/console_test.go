@@ -136,6 +136,7 @@ func TestConsole(t *testing.T) {
 		{"killed master", s.failover},
 		{"events", s.events},
 		{"nodes down", s.down},
+		{"no master", s.noMaster},
 	} {
 		if !t.Run(scene.name, func(t *testing.T) { scene.play(t, tab.in(t)) }) {
 			return
@@ -247,17 +248,25 @@ func (s *shop) resend(t *testing.T, b *browser) {
 		}
 	}
 	b.visit("/dead-letters?group=billing")
+	b.press("#resend-ticked", 400, "No dead letter is ticked.")
+	b.visit("/dead-letters?group=billing")
 	b.click("tbody input")
 	b.follow("#resend-ticked")
 	b.shows("h1", "Resend 1 dead letter to billing?")
 	b.follow("main .button") // Cancel
 	b.shows("#counts", "4 waiting, 0 resent")
-	b.click("tbody input")
-	b.follow("#resend-ticked")
+	b.press("tbody a", 200, "Dead letter of", "not resent")
+	b.shoot("dead-letter")
+	b.press("#resend", 200, "Resend 1 dead letter to billing?")
 	b.follow("#confirm")
 	b.shows("main", "1 dead letter resent.")
 	recovered(1)
 	b.follow("#back")
+	b.follow("tbody a")
+	if state := b.text("#dead"); state != "billing resent" || b.count("#resend") > 0 {
+		t.Errorf("the dead letter's page says %q, or offers to resend it again", state)
+	}
+	b.follow("#dead a")
 	b.shows("#counts", "3 waiting, 1 resent")
 	b.shoot("dead-letters")
 	b.follow("#resend-all")
@@ -268,7 +277,11 @@ func (s *shop) resend(t *testing.T, b *browser) {
 	recovered(4)
 
 	// The flag --allow-changes allows the resend, and nothing else.
-	for _, path := range []string{"/send", "/reset", "/topic/create", "/topic/change", "/group/create", "/group/change"} {
+	b.visit("/topic?name=orders")
+	b.shows("#how-to-delete", "tandemctl topic delete orders")
+	for _, path := range []string{
+		"/send", "/reset", "/topic/create", "/topic/change", "/topic/delete", "/group/create", "/group/change",
+	} {
 		if status := b.open(path); status != 403 {
 			t.Errorf("%s: a console with --allow-changes answers %d", path, status)
 		}

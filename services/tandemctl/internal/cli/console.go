@@ -53,7 +53,8 @@ func (a *app) consoleCommand() *cobra.Command {
 			"  send      send a test message\n" +
 			"  offsets   reset the offsets of a consumer group\n" +
 			"  topics    create and change topics\n" +
-			"  groups    create and change consumer groups\n\n" +
+			"  groups    create and change consumer groups\n" +
+			"  delete    delete topics with their messages\n\n" +
 			"Each action asks first. With ACL (rights.mode), each visitor logs in with an account, and acts with the\n" +
 			"rights of that account. Without ACL, the actions use the cluster key of this command.\n\n" +
 			"With --otlp-listen it also receives OpenTelemetry traces, keeps the latest ones in memory, and draws them.\n" +
@@ -80,7 +81,8 @@ func (a *app) consoleCommand() *cobra.Command {
 	fs.StringSliceVar(&f.Hosts, "host", nil, "host `names` that browsers may use for the console, besides its address")
 	fs.StringSliceVar(&f.openTo, "open-to", nil,
 		"IP `ranges` to serve, besides private addresses and this machine's subnets")
-	fs.StringSliceVar(&f.allow, "allow", nil, "`actions` to offer: all, or some of resend, send, offsets, topics, groups")
+	fs.StringSliceVar(&f.allow, "allow", nil,
+		"`actions` to offer: all, or some of resend, send, offsets, topics, groups, delete")
 	fs.BoolVar(&f.allowResend, "allow-changes", false, "the same as --allow resend; it allows no other action")
 	fs.StringVar(&f.cert, "https-cert", "", "serve HTTPS with the certificate in this PEM `file`")
 	fs.StringVar(&f.key, "https-key", "", "PEM `file` with the private key for --https-cert")

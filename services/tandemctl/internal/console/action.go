@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -23,6 +24,8 @@ type action struct {
 	permit  Permit
 	command string // of tandemctl, which does the same
 	fields  []field
+	// needs checks that a broker group can serve it; nil: a config sync node must lead.
+	needs func(*admin.BrokerStatus) error
 	// begin fills in the form when it is opened; it may be nil.
 	begin func(context.Context, *admin.Cluster, form) error
 	// plan checks the form, and says what would happen. It changes nothing.
@@ -31,7 +34,7 @@ type action struct {
 
 func actions() []*action {
 	return []*action{
-		resetAction(), sendAction(),
+		resetAction(), sendAction(), deleteAction(),
 		topicSettings().create(), topicSettings().update(), groupSettings().create(), groupSettings().update(),
 	}
 }
@@ -71,10 +74,15 @@ type actionBody struct {
 	Plan    *plan
 	Ticket  string
 	Cancel  string
+
+	question *question // of the Ticket
 }
 
-// changeTime bounds a change, which may wait for a failover.
-const changeTime = 30 * time.Second
+// Answered reports whether the question has got its yes since it was asked, as a visitor who goes back finds it.
+func (b *actionBody) Answered() bool { return b.question.gotYes.Load() }
+
+// changeTime bounds a change, which may meet a failover that the last status does not show yet.
+const changeTime = 10 * time.Second
 
 var errExpired = errdefs.New(errdefs.FailedPrecondition, "QUESTION_ENDED",
 	"this question has expired, so nothing was done this time").
@@ -89,7 +97,7 @@ func (s *server) act(a *action) maker {
 		body := &actionBody{action: a, Form: newForm(a.fields), Cancel: a.tab}
 		p := page{Template: "form", Title: a.Title, Body: body}
 		inputErr := body.Form.take(r.Form)
-		c, err := s.changeable(r.Context(), v)
+		c, err := s.changeable(r.Context(), v, a)
 		switch err = cmp.Or(inputErr, err); {
 		case err != nil:
 		case r.Method != http.MethodPost && a.begin != nil:
@@ -98,7 +106,8 @@ func (s *server) act(a *action) maker {
 			}
 		case r.PostForm.Get("step") == "review":
 			if body.Plan, err = a.plan(r.Context(), c, body.Form); err == nil {
-				p.Template, body.Ticket = "question", v.questions.add(a.Path, body.Plan, time.Now())
+				p.Template, body.question = "question", &question{path: a.Path, plan: body.Plan}
+				body.Ticket = v.questions.add(body.question, time.Now())
 			}
 		case r.PostForm.Get("step") == "confirm":
 			var done *report
@@ -149,7 +158,7 @@ func (s *server) record(r *http.Request, v *view, question string, err error) {
 }
 
 // changeable returns the cluster as a view's actions call it, unless a change could go to another one.
-func (s *server) changeable(ctx context.Context, v *view) (*admin.Cluster, error) {
+func (s *server) changeable(ctx context.Context, v *view, a *action) (*admin.Cluster, error) {
 	c, err := v.reached()
 	if err != nil {
 		return nil, err
@@ -164,7 +173,10 @@ func (s *server) changeable(ctx context.Context, v *view) (*admin.Cluster, error
 	if _, err := c.Broker(""); errors.Is(err, admin.ErrMixedClusters) {
 		return nil, err
 	}
-	return c, nil
+	if a.needs != nil {
+		return v.servedBy(c, a.needs), nil
+	}
+	return v.servedBy(c, (*admin.BrokerStatus).CheckLeader), nil
 }
 
 const (
@@ -186,20 +198,21 @@ type question struct {
 	asked        time.Time
 	plan         *plan // nil for a resend
 
+	gotYes   atomic.Bool
 	answered sync.Once
 	result   any
 	err      error
 }
 
-func (q *questions) add(path string, p *plan, now time.Time) (ticket string) {
+func (q *questions) add(one *question, now time.Time) (ticket string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.open) == maxQuestions {
 		q.open = slices.Delete(q.open, 0, 1)
 	}
-	ticket = rand.Text()
-	q.open = append(q.open, &question{path: path, ticket: ticket, asked: now, plan: p})
-	return ticket
+	one.ticket, one.asked = rand.Text(), now
+	q.open = append(q.open, one)
+	return one.ticket
 }
 
 // find returns the question of a ticket, or nil if it has expired or was never asked.
@@ -216,6 +229,7 @@ func (q *questions) find(path, ticket string, now time.Time) *question {
 
 // answerOnce calls do for the first yes to a question. A later yes waits for that call, and gets its result.
 func answerOnce[T any](q *question, do func() (T, error)) (T, error) {
+	q.gotYes.Store(true)
 	q.answered.Do(func() { q.result, q.err = do() })
 	result, _ := q.result.(T)
 	return result, q.err

@@ -28,6 +28,8 @@ type desk struct {
 	a, b    *configtest.Group
 	storage *clienttest.Storage
 	log     strings.Builder
+	view    *view
+	shown   string // the address of the last form's answer
 }
 
 func newDesk(t *testing.T) *desk {
@@ -48,6 +50,7 @@ func newDesk(t *testing.T) *desk {
 	d.h = newServer(Options{Allow: allPermits, Log: log.New(&d.log, "", 0)}, func(login Login) *view {
 		v := new(accounts).start(login)
 		v.cluster.Store(d.c)
+		d.view = v
 		return v
 	}).handler()
 	return d
@@ -57,6 +60,11 @@ func newDesk(t *testing.T) *desk {
 func (d *desk) post(path, form string, status int, texts ...string) (yes string) {
 	d.t.Helper()
 	w := call(d.h, "POST", path, form, "Origin", own)
+	if w.Code != http.StatusSeeOther {
+		d.t.Fatalf("%s %.80s: status %d, which would stay in the browser's history as a POST", path, form, w.Code)
+	}
+	d.shown = w.Header().Get("Location")
+	w = call(d.h, "GET", d.shown, "")
 	page := html.UnescapeString(w.Body.String())
 	if w.Code != status {
 		d.t.Errorf("%s %.80s: status %d, want %d\n%s", path, form, w.Code, status, page)
@@ -108,6 +116,10 @@ func TestBadInputNamesItsFieldAndStays(t *testing.T) {
 		send + "broker=c":                         {`Broker group "c" takes no sends`, "write a or b"},
 		"/topic/create name=t":                    {`Name "t" is taken`},
 		"/topic/create name=n&write_queues=65536": {"Write queues cannot be", "from 1 to 65,535"},
+		"/topic/delete name=":                     {"Topic is empty"},
+		"/topic/create name=SCHEDULE_TOPIC_XXXX":  {`The name "SCHEDULE_TOPIC_XXXX" is reserved`},
+		"/topic/create name=rmq_sys_wheel_timer":  {`The name "rmq_sys_wheel_timer" is reserved`},
+		"/resend group=g":                         {"No dead letter is ticked."},
 		"/topic/change name=t":                    {"no setting was changed"},
 		"/group/create name=g&retry_max_times=-2": {`Retries cannot be "-2"`},
 
@@ -158,7 +170,7 @@ func TestQuestionsAreBoundedAndExpire(t *testing.T) {
 	var tickets []string
 	now := time.Unix(0, 0)
 	for range maxQuestions + 1 {
-		tickets = append(tickets, q.add("/p", &plan{}, now))
+		tickets = append(tickets, q.add(&question{path: "/p"}, now))
 	}
 	if q.find("/p", tickets[0], now) != nil || q.find("/p", tickets[1], now.Add(questionLife)) == nil ||
 		q.find("/p", tickets[2], now.Add(questionLife+1)) != nil || len(q.open) > 0 {

@@ -41,25 +41,31 @@ func (s *server) deadLettersPage(r *http.Request, v *view) (page, error) {
 		some := slices.DeleteFunc(slices.Clone(t.groups), func(g *subject) bool { return g.Dead+g.Resent+g.Archived == 0 })
 		return t.list(r, "deadgroups", "Dead letters", some, toneOK, v.marks.Load()), nil
 	}
-	from, err := cursorOf(r)
+	from, err := messagePageOf(r)
 	if err != nil {
 		return page{}, err
 	}
-	more, err := body.read(r, v.cluster.Load(), admin.DeadLetterQuery{Group: body.Group, Until: from.at}, from.skip)
+	c, err := v.led()
 	if err != nil {
 		return page{}, err
 	}
-	body.Letters, body.Next = from.turn(r.URL, body.Letters, more)
+	more, err := body.read(r, c, admin.DeadLetterQuery{Group: body.Group}, from)
+	if err != nil {
+		return page{}, err
+	}
+	body.Next = nextPage(r.URL, body.Letters, more)
 	return page{Template: "deadletters", Title: "Dead letters of " + body.Group, Body: body}, nil
 }
 
 // read counts the group's dead letters and reads a page of them. It fails if no broker group answers.
-func (b *deadBody) read(r *http.Request, c *admin.Cluster, q admin.DeadLetterQuery, skip int) (more bool, _ error) {
+func (b *deadBody) read(
+	r *http.Request, c *admin.Cluster, q admin.DeadLetterQuery, p admin.MessagePage,
+) (more bool, _ error) {
 	var counts []admin.In[admin.DeadLetterCount]
 	var countErr error
 	var counting sync.WaitGroup // side by side: a silent broker group would use up the time of the second call
 	counting.Go(func() { counts, countErr = c.CountDeadLetters(r.Context(), q.Group) })
-	found, more, err := c.DeadLetters(r.Context(), q, skip+messagesShown)
+	found, more, err := c.DeadLetterPage(r.Context(), q, p)
 	counting.Wait()
 	if err = cmp.Or(err, countErr); failed(err) {
 		return false, err
@@ -90,7 +96,7 @@ type confirmBody struct {
 
 // confirmPage asks before a resend. It changes nothing.
 func confirmPage(r *http.Request, v *view) (page, error) {
-	c, err := v.reached()
+	c, err := v.led()
 	if err != nil {
 		return page{}, err
 	}
@@ -101,20 +107,25 @@ func confirmPage(r *http.Request, v *view) (page, error) {
 			return page{}, err
 		}
 	}
-	if _, err = body.read(r, c, admin.DeadLetterQuery{Group: body.Group, IDs: body.IDs, Waiting: true}, 0); err != nil {
+	q := admin.DeadLetterQuery{Group: body.Group, IDs: body.IDs, Waiting: true}
+	if _, err = body.read(r, c, q, admin.MessagePage{Max: messagesShown}); err != nil {
 		return page{}, err
 	}
 	if body.Count = len(body.Letters); all && body.Count > 0 {
 		body.Count, body.Until = int(body.Waiting), body.Letters[0].GetStoreTimestamp()
 	}
-	body.Ticket = v.questions.add("/resend", nil, time.Now())
+	body.Ticket = v.questions.add(&question{path: "/resend"}, time.Now())
 	return page{Template: "confirm", Title: "Resend", Body: body}, nil
 }
 
 func chosenIDs(ids []string) ([]string, error) {
 	if len(ids) == 0 || len(ids) > messagesShown {
-		return nil, errdefs.Invalid("id", "is given %d times", len(ids)).
-			WithRemedy("tick 1 to %d dead letters, or resend all", messagesShown)
+		ticked := "No dead letter is ticked."
+		if len(ids) > 0 {
+			ticked = "Too many dead letters are ticked."
+		}
+		return nil, errdefs.New(errdefs.InvalidArgument, "WRONG_CHOICE", ticked).
+			WithRemedy("go back and tick 1 to %d dead letters, or choose “Resend all”", messagesShown)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(ids))), nil
 }
@@ -132,7 +143,7 @@ func (s *server) resendPage(r *http.Request, v *view) (page, error) {
 }
 
 func (s *server) resend(r *http.Request, v *view) (page, error) {
-	c, err := v.reached()
+	c, err := v.led()
 	if err != nil {
 		return page{}, err
 	}

@@ -2,24 +2,24 @@ package console
 
 import (
 	"cmp"
-	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
 const (
 	// messagesShown is the number of messages on a page. Each may have megabytes.
 	messagesShown = 25
-	// maxSkip bounds the messages of one millisecond that pages can go through.
-	maxSkip = 1000
 	// previewBytes and bodyBytes are how much of a body a list and a message's page show.
 	previewBytes, bodyBytes = 160, 64 << 10
 )
@@ -53,41 +53,27 @@ func letterOf(m admin.Message, most int) letter {
 	}
 }
 
-// cursor is where a page of messages begins: at a store time, after that time's messages that earlier pages showed.
-type cursor struct {
-	at   time.Time // zero on the first page
-	skip int
+// sortKey matches the place of a message in a list, as admin.Message.SortKey writes it.
+var sortKey = regexp.MustCompile(`^[0-9a-f]{16} \S* [0-9a-f]{16}$`)
+
+// messagePageOf returns the page of messages that a request asks for.
+func messagePageOf(r *http.Request) (admin.MessagePage, error) {
+	after := r.FormValue("from")
+	if after != "" && !sortKey.MatchString(after) {
+		return admin.MessagePage{}, errdefs.Invalid("from", "%.64q is not a valid position in the list", after).
+			WithRemedy("begin at the first page")
+	}
+	return admin.MessagePage{After: after, Max: messagesShown}, nil
 }
 
-func cursorOf(r *http.Request) (cursor, error) {
-	text := r.FormValue("from")
-	if text == "" {
-		return cursor{}, nil
+// nextPage returns the link to the messages after those that are shown, if there are more.
+func nextPage(u *url.URL, shown []letter, more bool) string {
+	if !more || len(shown) == 0 {
+		return ""
 	}
-	first, second, _ := strings.Cut(text, ".")
-	millis, timeErr := strconv.ParseInt(first, 10, 64)
-	skip, skipErr := strconv.Atoi(second)
-	if timeErr != nil || skipErr != nil || skip < 0 || skip > maxSkip {
-		return cursor{}, errdefs.Invalid("from", "%q is not a valid position in the list", text).
-			WithRemedy("begin at the first page, or narrow the search")
-	}
-	return cursor{time.UnixMilli(millis), skip}, nil
-}
-
-// turn returns the letters of the cursor's page, and the link to the next page if there are more.
-func (c cursor) turn(u *url.URL, found []letter, more bool) (shown []letter, next string) {
-	if shown = found[min(c.skip, len(found)):]; !more || len(shown) == 0 {
-		return shown, ""
-	}
-	last, skip := found[len(found)-1].GetStoreTimestamp(), 0
-	for _, l := range found {
-		if l.GetStoreTimestamp() == last {
-			skip++
-		}
-	}
-	q := maps.Clone(u.Query())
-	q.Set("from", strconv.FormatInt(last, 10)+"."+strconv.Itoa(skip))
-	return shown, u.Path + "?" + q.Encode()
+	q := u.Query()
+	q.Set("from", shown[len(shown)-1].SortKey())
+	return u.Path + "?" + q.Encode()
 }
 
 // parseTime reads a time in UTC, or how long ago it was; "" is the zero time.
@@ -107,10 +93,12 @@ func parseTime(field, text string, now time.Time) (time.Time, error) {
 type searchBody struct {
 	ID, Topic, LiteTopic, Key, Tags, Since, Until string
 
-	Searched, OldestFirst bool
-	Notices               []notice
-	Letters               []letter
-	Next                  string
+	OldestFirst bool
+	Notices     []notice
+	Letters     []letter
+	Withheld    bool   // The letters match, but have not entered the topic.
+	Nothing     string // why there are no letters, unless a notice says it
+	Next        string
 }
 
 func searchPage(r *http.Request, v *view) (page, error) {
@@ -120,14 +108,15 @@ func searchPage(r *http.Request, v *view) (page, error) {
 		Since: field("since"), Until: field("until"), LiteTopic: field("lite_topic"),
 	}
 	if body.ID+body.Topic+body.Key != "" {
-		body.Notices = notices(body.search(r, v)) // the form stays, to be corrected
+		err := body.search(r, v)
+		body.Notices = append(body.Notices, notices(err)...) // the form stays, to be corrected
 	}
 	return page{Template: "messages", Title: "Messages", Body: body}, nil
 }
 
 func (b *searchBody) search(r *http.Request, v *view) error {
 	c, reachErr := v.reached()
-	from, fromErr := cursorOf(r)
+	from, fromErr := messagePageOf(r)
 	since, sinceErr := parseTime("since", b.Since, time.Now())
 	until, untilErr := parseTime("until", b.Until, time.Now())
 	if err := cmp.Or(reachErr, fromErr, sinceErr, untilErr); err != nil {
@@ -136,9 +125,10 @@ func (b *searchBody) search(r *http.Request, v *view) error {
 	if b.Key != "" && b.Tags != "" {
 		return errdefs.Invalid("tags", "do not go with a key").WithRemedy("leave one of them empty")
 	}
-	s := admin.Search{
-		Topic: b.Topic, ID: b.ID, Key: b.Key, Tags: b.Tags, Since: since, Until: until, Max: from.skip + messagesShown,
+	if strings.Contains(b.Key, " ") {
+		return errdefs.Invalid("key", "has a space, which separates keys").WithRemedy("search for one at a time")
 	}
+	s := admin.Search{Topic: b.Topic, ID: b.ID, Key: b.Key, Tags: b.Tags, Since: since, Until: until}
 	if b.LiteTopic != "" {
 		if err := operation.CheckLiteTopic(b.LiteTopic); err != nil {
 			return err
@@ -148,61 +138,43 @@ func (b *searchBody) search(r *http.Request, v *view) error {
 		}
 		s.Topic = rocketmq.LiteQueue(b.Topic, b.LiteTopic)
 	}
-	if b.OldestFirst = s.OldestFirst(); b.OldestFirst {
-		s.Since = cmp.Or(from.at, since)
-	} else {
-		s.Until = cmp.Or(from.at, until)
+	return b.find(r, c, s, from)
+}
+
+func (b *searchBody) find(r *http.Request, c *admin.Cluster, s admin.Search, p admin.MessagePage) error {
+	found, more, err := c.FindMessagePage(r.Context(), s, p)
+	if len(found) == 0 && err == nil {
+		var warnings []*adminv1.Warning
+		if warnings, found = adminapi.ExplainEmptySearch(r.Context(), c, s); len(warnings) == 0 {
+			b.Nothing = b.whyNothing()
+		}
+		b.Notices, b.Withheld = warningNotices(warnings), len(found) > 0
 	}
-	found, more, err := c.FindMessages(r.Context(), s)
 	for _, m := range found {
 		b.Letters = append(b.Letters, letterOf(m, previewBytes))
 	}
-	b.Letters, b.Next = from.turn(r.URL, b.Letters, more)
-	b.Searched = err == nil || len(found) > 0
+	b.OldestFirst, b.Next = s.OldestFirst(), nextPage(r.URL, b.Letters, more)
 	return err
 }
 
-// messageBody is the page of one message.
-type messageBody struct {
-	letter
-
-	Now     time.Time
-	Notices []notice
-	States  []admin.GroupState
-	Others  int64 // groups that are not listed
-}
-
-func messagePage(r *http.Request, v *view) (page, error) {
-	c, err := v.reached()
-	if err != nil {
-		return page{}, err
+// whyNothing says what a search in a topic that exists, or in all topics, has not found.
+func (b *searchBody) whyNothing() string {
+	const onlyDisks = " Such a search covers only the nodes' disks, and not the archive."
+	text := "The topic has no message"
+	switch {
+	case b.ID != "":
+		return "No message has this id." + onlyDisks
+	case b.LiteTopic != "":
+		text = "The lite topic has no message"
 	}
-	offset, err := strconv.ParseInt(r.FormValue("offset"), 10, 64)
-	if err != nil {
-		return page{}, errdefs.Invalid("offset", "%q is no number", r.FormValue("offset"))
+	if b.Since+b.Until != "" {
+		text += " of this time"
 	}
-	b, err := c.Broker(r.FormValue("broker"))
-	if err != nil {
-		return page{}, err
+	switch {
+	case b.Key != "":
+		return text + " with this key. A key must match exactly." + onlyDisks
+	case b.Tags != "":
+		text += " with these tags"
 	}
-	storages, err := b.Storage()
-	if err != nil {
-		return page{}, err
-	}
-	stored, err := storages.Reader().GetByOffset(r.Context(), offset)
-	if err != nil {
-		return page{}, err
-	}
-	m := c.WithDeliveryState(r.Context(), admin.Message{Broker: b.Name, StoredMessage: stored})
-	var states []admin.GroupState
-	if !m.IsCopy() { // the original, which the page links to, has the states
-		states, err = c.MessageStates(r.Context(), m)
-	}
-	body := messageBody{letter: letterOf(m, bodyBytes), Now: time.Now()}
-	for _, n := range notices(err) {
-		n.Where, n.Tone = "Its state in the consumer groups is unknown:", toneWarn
-		body.Notices = append(body.Notices, n)
-	}
-	body.States, body.Others = first(states)
-	return page{Template: "message", Title: "Message", Body: body}, nil
+	return text + "."
 }

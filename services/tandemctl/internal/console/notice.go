@@ -4,8 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -45,7 +48,7 @@ func failures(broker string, err error) (all []failure) {
 func (f failure) notice() notice {
 	n := notice{Where: f.broker, Reason: f.err.Error(), Tone: toneBad}
 	if e := errdefs.As(f.err); e != nil {
-		n.Reason, n.Remedy = strings.TrimSpace(e.Field+" "+e.Msg), e.Remedy
+		n.Reason, n.Remedy = sentence(e.Field, e.Msg), e.Remedy
 		if action := e.Meta["action"]; action != "" {
 			n.Reason += fmt.Sprintf(": %s lacks %s on %s", e.Meta["account"], action, e.Meta["resource"])
 		}
@@ -53,14 +56,37 @@ func (f failure) notice() notice {
 			n.Reason += ": " + e.Cause.Error()
 		}
 	}
+	if errdefs.ClassOf(f.err) == errdefs.DeadlineExceeded && n.Remedy == "" {
+		n.Reason, n.Remedy = "the cluster has taken too long", "look for a problem on the page Overview"
+	}
 	if f.broker != "" {
 		n.Tone = toneWarn
-		if statusOf(f.err) == http.StatusServiceUnavailable {
+		if statusOf(f.err) == http.StatusServiceUnavailable && !errors.Is(f.err, admin.ErrWithoutMaster) {
 			n.Where += " has not answered"
 		}
 		n.Where += ":"
 	}
 	return n
+}
+
+// clause matches the message of an error that has a subject of its own. Others continue the name of their field, as
+// "is empty" does.
+var clause = regexp.MustCompile(`^(the|there|this|no|only) `)
+
+// sentence joins an error's field and message.
+func sentence(field, message string) string {
+	switch {
+	case field == "":
+		return message
+	case clause.MatchString(message):
+		return capitalised(message)
+	}
+	return capitalised(strings.ReplaceAll(field, "_", " ")) + " " + message
+}
+
+func capitalised(text string) string {
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + text[size:]
 }
 
 func notices(err error) (all []notice) {

@@ -18,12 +18,13 @@ const (
 	Offsets Permit = "offsets" // reset offsets
 	Topics  Permit = "topics"  // create and change topics
 	Groups  Permit = "groups"  // create and change consumer groups
+	Delete  Permit = "delete"  // delete topics
 )
 
 // Permits are the actions that a console offers. Without any, it is read-only.
 type Permits []Permit
 
-var allPermits = Permits{Resend, Send, Offsets, Topics, Groups}
+var allPermits = Permits{Resend, Send, Offsets, Topics, Groups, Delete}
 
 // ParsePermits reads the values of the flag --allow: names of permits, or "all".
 func ParsePermits(names []string) (Permits, error) {

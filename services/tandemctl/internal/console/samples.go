@@ -201,7 +201,9 @@ func (t *tables) sum(last *tables, now time.Time) {
 		for _, row := range rows {
 			s := topics.in(broker, row.GetName())
 			s.Queues += int64(row.GetWriteQueues())
-			s.Kind = strings.ToLower(cmp.Or(row.GetAttributes()["message.type"], s.Kind))
+			if kind := rocketmq.TopicType(row.GetAttributes()); s.Kind == "" || kind != rocketmq.TypeNormal {
+				s.Kind = strings.ToLower(kind)
+			}
 		}
 	}
 	for broker, rows := range t.groupRows.rows {
@@ -275,12 +277,14 @@ func (t *tables) sumLags(last *tables, topics, groups subjects) {
 	type queue struct {
 		group, topic string
 		id           int32
+		resetEpoch   uint32 // What a reset has skipped was not consumed, so the count begins anew.
 	}
+	queueOf := func(l *config.Lag) queue { return queue{l.GetGroup(), l.GetTopic(), l.GetQueueId(), l.GetResetEpoch()} }
 	for broker, rows := range t.lagRows.rows {
 		finished := make(map[queue]int64, len(rows))
 		for _, l := range last.lagRows.rows[broker] {
 			if l.GetLag() >= 0 {
-				finished[queue{l.GetGroup(), l.GetTopic(), l.GetQueueId()}] = finishedOf(l)
+				finished[queueOf(l)] = finishedOf(l)
 			}
 		}
 		seconds := t.lagRows.seconds(last.lagRows, broker)
@@ -294,16 +298,17 @@ func (t *tables) sumLags(last *tables, topics, groups subjects) {
 			if topic := topics[l.GetTopic()]; topic != nil {
 				topic.Lag += l.GetLag()
 			}
-			if before, ok := finished[queue{l.GetGroup(), l.GetTopic(), l.GetQueueId()}]; ok && seconds > 0 {
+			if before, ok := finished[queueOf(l)]; ok && seconds > 0 {
 				s.Rate += float64(max(0, finishedOf(l)-before)) / seconds
 			}
 		}
 	}
 }
 
-// finishedOf returns how many messages of its queue a group has finished. Waiting retries are not in the queue yet.
+// finishedOf returns how many messages of its queue a group has finished. Waiting retries are not in the queue yet,
+// and what retention has removed was not finished.
 func finishedOf(l *config.Lag) int64 {
-	return l.GetMaxOffset() - l.GetLag() + l.GetRetries().GetMessages()
+	return l.GetMaxOffset() - l.GetLag() - l.GetRemoved() + l.GetRetries().GetMessages()
 }
 
 func (all subjects) sorted() []*subject {

@@ -79,41 +79,40 @@ func TestPlotsAreBounded(t *testing.T) {
 	}
 }
 
-func TestPagesOfMessagesOfOneMillisecond(t *testing.T) {
-	var all, seen []int64
-	for i := range int64(3*messagesShown + 5) {
-		all = append(all, i)
+func TestWhatIsSkippedOrRemovedIsNotConsumed(t *testing.T) {
+	sampled := func(last *tables, second int64, l *config.Lag) *tables {
+		n, now := &tables{}, time.Unix(second, 0)
+		l.Group, l.MaxOffset = "g", 100
+		n.lagRows = last.lagRows.next([]admin.In[*config.Lag]{{Broker: "a", Value: l}}, nil, []string{"a"}, now)
+		n.sum(last, now)
+		return n
 	}
-	stored := func(i int64) int64 { return 1000 - i/(2*messagesShown+1) }
-	for link := "/messages"; link != ""; {
-		r := request(link)
-		c, err := cursorOf(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var found []letter
-		for _, i := range all {
-			if c.at.IsZero() || stored(i) <= c.at.UnixMilli() {
-				found = append(found, letterOf(admin.Message{StoredMessage: &client.StoredMessage{
-					Offset: i, StoreTimestamp: stored(i),
-				}}, 0))
-			}
-		}
-		most := c.skip + messagesShown
-		found, link = c.turn(r.URL, found[:min(most, len(found))], len(found) > most)
-		for _, l := range found {
-			seen = append(seen, l.GetOffset())
-		}
+	s := sampled(&tables{}, 1, &config.Lag{Lag: 100})
+	s = sampled(s, 2, &config.Lag{Lag: 90})
+	s = sampled(s, 3, &config.Lag{Lag: 50, ResetEpoch: 7})
+	s = sampled(s, 4, &config.Lag{Lag: 45, ResetEpoch: 7})
+	s = sampled(s, 5, &config.Lag{Lag: 3, ResetEpoch: 7, Removed: 40})
+	if want := (series{10, 0, 5, 2}); !slices.Equal(s.out.rates, want) {
+		t.Errorf("the rates are %v, want %v", s.out.rates, want)
 	}
-	if !slices.Equal(seen, all) {
-		t.Errorf("the pages have %v", seen)
+}
+
+func TestATopicWithoutATypeIsListedAsNormal(t *testing.T) {
+	n, now := &tables{}, time.Unix(1, 0)
+	n.topicRows = n.topicRows.next([]admin.In[*config.Topic]{
+		{Broker: "a", Value: &config.Topic{Name: "plain"}},
+		{Broker: "a", Value: &config.Topic{Name: "uneven", Attributes: map[string]string{attributeType: "FIFO"}}},
+		{Broker: "b", Value: &config.Topic{Name: "uneven"}},
+	}, nil, []string{"a", "b"}, now)
+	if n.sum(&tables{}, now); n.topics[0].Kind != "normal" || n.topics[1].Kind != "fifo" {
+		t.Errorf("the types are %q and %q", n.topics[0].Kind, n.topics[1].Kind)
 	}
 }
 
 func TestText(t *testing.T) {
 	for want, got := range map[string]string{
 		"-123,456": count(-123456), "1,000": count(1000), "0.4": short(0.41), "12": short(12.4), "1k": short(999.7),
-		"1.5M": short(1.5e6), "a\ufffdb\ufffd": visible("a\u202eb\x00"), "ä": excerptOf([]byte("ää"), 3).Text,
+		"1.5M": short(1.5e6), "a\ufffdb␀": visible("a\u202eb\x00"), "ä": excerptOf([]byte("ää"), 3).Text,
 		"/topic?name=%25DLQ%25a%7Cb": href("/topic", "name", "%DLQ%a|b", "q", ""),
 	} {
 		if got != want {
@@ -132,8 +131,8 @@ func FuzzInput(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		r := request("/?" + url.Values{"from": {text}, "page": {text}}.Encode())
-		if c, err := cursorOf(r); err == nil && (c.skip < 0 || c.skip > maxSkip) {
-			t.Errorf("the cursor %v", c)
+		if _, err := messagePageOf(r); err != nil && statusOf(err) != 400 {
+			t.Error(err)
 		}
 		if _, err := parseTime("since", text, time.Now()); err != nil && statusOf(err) != 400 {
 			t.Error(err)

@@ -22,6 +22,7 @@ import (
 func sendAction() *action {
 	return &action{
 		Path: "/send", Title: "Send a test message", tab: "/messages", permit: Send, command: "put", plan: planSend,
+		needs: (*admin.BrokerStatus).CheckMaster,
 		fields: []field{
 			{Name: "topic", Label: "Topic", remote: []string{"message.topic"}},
 			{Name: "body", Label: "Body", Lines: 5, remote: []string{"message.body"}},

@@ -124,8 +124,8 @@ func parse(o Options) map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(template.FuncMap{
 		"asset": func(name string) string { return assets[name] },
 		"count": count, "short": short, "clock": clock, "stamp": stamp, "href": href, "spans": spans, "visible": visible,
-		"oldest": firstKept,
-		"size":   human.Size, "duration": human.Duration, "plural": human.Plural, "join": strings.Join,
+		"oldest": firstKept, "shellWord": errdefs.ShellWord,
+		"size": human.Size, "duration": human.Duration, "plural": human.Plural, "join": strings.Join,
 		"allows": o.Allow.Has, "hasTraces": func() bool { return o.Traces != nil },
 		"counted": counted, "elapsed": elapsed, "spanName": spanName,
 	}).ParseFS(files, "templates/layout.html"))
@@ -161,17 +161,21 @@ func (s *server) handler() http.Handler {
 	mux.Handle("GET /group", s.show("/groups", s.asking(askTime, groupPage)))
 	mux.Handle("GET /messages", s.show("/messages", s.asking(askTime, searchPage)))
 	mux.Handle("GET /message", s.show("/messages", s.asking(askTime, messagePage)))
+	mux.Handle("GET /message/body", s.show("/messages", s.asking(askTime, bodyFile)))
 	mux.Handle("GET /dead-letters", s.show("/dead-letters", s.asking(askTime, s.deadLettersPage)))
 	mux.Handle("GET /delayed", s.show("/delayed", waitingPage))
 	mux.Handle("GET /events", s.show("/events", s.asking(askTime, eventsPage)))
 	mux.Handle("GET /nodes", s.show("/nodes", nodesPage))
 	mux.Handle("GET /traces", s.show("/traces", s.withTraces(s.tracesPage)))
 	mux.Handle("GET /trace", s.show("/traces", s.withTraces(s.tracePage)))
-	const resend = "dlq resend"
-	mux.Handle("GET /resend", s.show("/dead-letters", s.permitted(Resend, resend, s.asking(askTime, confirmPage))))
-	mux.Handle("POST /resend", s.show("/dead-letters", s.permitted(Resend, resend, s.asking(resendTime, s.resendPage))))
+	const resend, deadLetters = "dlq resend", "/dead-letters"
+	for method, makePage := range map[string]maker{
+		"GET": s.asking(askTime, confirmPage), "POST": s.asking(resendTime, s.resendPage),
+	} {
+		mux.Handle(method+" /resend", s.show(deadLetters, s.permitted(Resend, resend, keepingAnswers(deadLetters, makePage))))
+	}
 	for _, a := range actions() {
-		pages := s.show(a.tab, s.permitted(a.permit, a.command, s.asking(askTime, s.act(a))))
+		pages := s.show(a.tab, s.permitted(a.permit, a.command, keepingAnswers(a.tab, s.asking(askTime, s.act(a)))))
 		mux.Handle("GET "+a.Path, pages)
 		mux.Handle("POST "+a.Path, pages)
 	}
@@ -194,6 +198,10 @@ type page struct {
 	Every           time.Duration // after which the browser fetches it again; 0: never
 	Body            any
 	status          int // of HTTP; 0: OK
+
+	// In place of a page, a request can be led elsewhere, or get a file.
+	redirect string
+	file     *file
 
 	Tabs         []tab
 	Tab, Account string
@@ -220,6 +228,14 @@ func (s *server) show(tab string, makePage maker) http.Handler {
 			return
 		}
 		p, err := makePage(r, v)
+		switch {
+		case p.redirect != "":
+			http.Redirect(w, r, p.redirect, http.StatusSeeOther)
+			return
+		case p.file != nil:
+			p.file.send(w)
+			return
+		}
 		status := cmp.Or(p.status, http.StatusOK)
 		if err != nil {
 			status = statusOf(err)

@@ -32,6 +32,8 @@ type settings[E admin.Entry] struct {
 	all                 []setting[E]
 	table               func(*admin.Cluster) admin.Table[E]
 	named               func(string) E
+	// checkNew refuses a name that no new entry may have; it may be nil.
+	checkNew func(name string) error
 	// warn says before a change what it does to applications.
 	warn func(form) []notice
 }
@@ -137,6 +139,9 @@ func (k settings[E]) checkName(f form) error {
 	}
 	if len(name) > k.maxName {
 		return errdefs.Invalid("name", "has %d characters", len(name)).WithRemedy("shorten it to %d", k.maxName)
+	}
+	if name != "" && k.checkNew != nil {
+		return k.checkNew(name)
 	}
 	return f.needed("name")
 }

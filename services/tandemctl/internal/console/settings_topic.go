@@ -21,7 +21,7 @@ const (
 func topicSettings() settings[*config.Topic] {
 	return settings[*config.Topic]{
 		noun: "topic", path: "/topic", command: "topic", permit: Topics, maxName: rocketmq.MaxTopic,
-		table: (*admin.Cluster).TopicTable, warn: warnOfTopic,
+		table: (*admin.Cluster).TopicTable, warn: warnOfTopic, checkNew: admin.CheckNewTopic,
 		named: func(name string) *config.Topic { return &config.Topic{Name: name, Attributes: map[string]string{}} },
 		all: []setting[*config.Topic]{
 			typeSetting(),

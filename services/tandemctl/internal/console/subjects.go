@@ -219,7 +219,7 @@ func groupPage(r *http.Request, v *view) (page, error) {
 	if err != nil {
 		return page{Every: listRefresh}, err
 	}
-	d, err := c.DescribeGroup(r.Context(), r.FormValue("name"))
+	d, err := v.servedBy(c, (*admin.BrokerStatus).CheckCoordinator).DescribeGroup(r.Context(), r.FormValue("name"))
 	if d == nil {
 		return page{Every: retryAfter(err)}, err
 	}

@@ -79,11 +79,17 @@ func spans(text string) (all []span) {
 	return all
 }
 
-// visible replaces what would hide or reorder the text around it: control characters, marks of direction, and bytes
-// that are no UTF-8.
+// visible replaces what would hide or reorder the text around it. An ASCII control character gets its own symbol, such
+// as ␛. Other control characters, marks of direction, and bytes that are no UTF-8 get the replacement character.
 func visible(s string) string {
+	const nullSymbol, del, delSymbol = '␀', 0x7f, '␡'
 	return strings.Map(func(r rune) rune {
-		if hidden(r) || unicode.Is(unicode.Bidi_Control, r) {
+		switch {
+		case hidden(r) && r < ' ':
+			return nullSymbol + r
+		case r == del:
+			return delSymbol
+		case hidden(r) || unicode.Is(unicode.Bidi_Control, r):
 			return utf8.RuneError
 		}
 		return r
@@ -91,6 +97,17 @@ func visible(s string) string {
 }
 
 func hidden(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' }
+
+// isText reports whether bytes are best read as text. That may have some control characters, as for colours.
+func isText(s string) bool {
+	controls := 0
+	for _, r := range s {
+		if hidden(r) {
+			controls++
+		}
+	}
+	return utf8.ValidString(s) && controls <= max(1, len(s)/4)
+}
 
 // excerpt is the beginning of a body.
 type excerpt struct {
@@ -107,7 +124,7 @@ func excerptOf(body []byte, most int) excerpt {
 		n--
 	}
 	text := string(body[:n])
-	if utf8.ValidString(text) && !strings.ContainsFunc(text, hidden) {
+	if isText(text) {
 		return excerpt{Text: visible(text), Shown: int64(n), Omitted: n < len(body)}
 	}
 	n = min(n, most/16) // a dump takes much more room

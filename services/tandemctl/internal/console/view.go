@@ -45,7 +45,7 @@ type view struct {
 	looked      atomic.Int64              // when a page was last asked for, Unix nanoseconds
 	// staleTables and staleMarks have a token when an action has outdated them.
 	staleTables, staleMarks syncx.Wakeup
-	questions               questions
+	questions, answers      questions // For answers, see keepingAnswers.
 	traceAccess             traceAccess
 	observed                chan struct{} // closed when traceAccess has seen the first status
 

@@ -103,6 +103,11 @@ document.addEventListener("visibilitychange", () => {
   if (!document.hidden && document.body.hasAttribute("data-every")) refresh();
 });
 
+// A question that the browser has kept for its Back button may have been answered since.
+addEventListener("pageshow", ({ persisted }) => {
+  if (persisted && document.querySelector("[name=ticket]")) location.reload();
+});
+
 // A filter applies while it is typed.
 document.addEventListener("input", ({ target }) => {
   if (!(target instanceof HTMLInputElement) || !target.form?.hasAttribute("data-filter")) return;
