@@ -177,7 +177,7 @@ func (c *watchedConn) Close() error {
 		select {
 		case <-c.stopping:
 		default:
-			c.state.broken.Store(true)
+			c.state.markBroken()
 		}
 	}
 	c.mu.Unlock()

@@ -1,4 +1,7 @@
-"""Calls every method of tandem.admin.v1 and checks the results. Usage: walk.py ADDRESS CA_FILE SECRET STANDBY"""
+"""Calls every method of tandem.admin.v1 and checks the results.
+
+Usage: walk.py ADDRESS CA_FILE SECRET STANDBY OTHER_PROXY
+"""
 
 import sys
 import time
@@ -10,6 +13,7 @@ from api import API, equal, eventually, pages, refused
 from events import after_failover, after_switches, old_events
 from provisioning import changes_meanwhile, provisioning
 from tandem.admin.v1 import cluster_status_pb2, message_pb2
+from usage import usage, usage_after_failover
 
 BOTH = ["broker-a", "broker-b"]
 
@@ -191,6 +195,7 @@ def failover(api: API) -> None:
     eventually(lambda: [n.resent for n in api.CountDeadLetters().counts], [2, 2])
     equal(len(pages(api.FindMessages, "messages", topic="orders")), 10)
     after_failover(api, master, status.brokers[0])
+    usage_after_failover(api)
 
 
 def partial_failure(api: API) -> None:
@@ -211,11 +216,15 @@ def sites(api: API, standby: str) -> None:
         await_health(api)
 
 
-def main(address: str, ca_file: str, secret: str, standby: str) -> None:
+def main(address: str, ca_file: str, secret: str, standby: str, other_proxy: str) -> None:
     with grpc.secure_channel(address, grpc.ssl_channel_credentials(Path(ca_file).read_bytes())) as channel:
         api = API(channel, "admin", secret)
+
+        def metering(api: API) -> None:
+            usage(api, other_proxy)
+
         steps = [layout, topics, consumer_groups, messages, dead_letters, offsets, accounts, retirement, roles]
-        for step in [*steps, provisioning, old_events, failover, partial_failure]:
+        for step in [*steps, provisioning, metering, old_events, failover, partial_failure]:
             began = time.monotonic()
             step(api)
             print(f"{step.__name__}: {time.monotonic() - began:.1f} s", file=sys.stderr)

@@ -32,6 +32,7 @@ func TestPythonCallsEveryMethod(t *testing.T) {
 	stubs, root := t.TempDir(), filepath.Join(testkit.ModuleRoot(t), "proto")
 	protos, err := filepath.Glob(root + "/tandem/*/v1/*.proto")
 	testkit.Must(t, err)
+	protos = append(protos, root+"/apache/rocketmq/v2/definition.proto", root+"/apache/rocketmq/v2/service.proto")
 	flags := []string{"-m", "grpc_tools.protoc", "-I", root, "--python_out", stubs, "--grpc_python_out", stubs}
 	if out, err := exec.CommandContext(t.Context(), python, append(flags, protos...)...).CombinedOutput(); err != nil {
 		t.Fatalf("generate the stubs: %v\n%s", err, out)
@@ -41,7 +42,7 @@ func TestPythonCallsEveryMethod(t *testing.T) {
 			t.Parallel()
 			s := start(t, bin, form)
 			walk := exec.CommandContext(t.Context(), python, "-B", "walk.py",
-				s.proxy.ProxyAddr, s.certificate, secret, s.standby.Addr)
+				s.proxy.ProxyAddr, s.certificate, secret, s.standby.Addr, s.groups[1].Nodes[0].ProxyAddr)
 			walk.Env = append(os.Environ(), "PYTHONPATH="+stubs)
 			s.serve(walk)
 		})
@@ -82,6 +83,7 @@ func start(t *testing.T, bin string, form cluster.Form) *site {
 	}
 	s.proxy = s.groups[0].Nodes[2]
 	s.proxy.Add(cluster.Proxy, "tls.certFile="+s.certificate, "tls.keyFile="+s.certificate)
+	s.groups[1].Nodes[0].Add(cluster.Proxy) // The usage is summed over several proxies.
 	for _, n := range s.nodes() {
 		n.Set(cluster.Proxy, "storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
 	}

@@ -62,6 +62,7 @@ func TestLargeCluster(t *testing.T) {
 		{"/topics?q=topic-&sort=lag&page=200", "topic-09999"},
 		{"/topics?q=0777", "topic-07770"},
 		{"/topic?name=topic-07777", "group-1777"},
+		{"/usage?q=topic-", "in 10,000 topics"},
 		{"/groups?q=group-", "1–50 of 2,000"},
 		{"/groups?q=group-&sort=dead&page=40", "group-1999"},
 		{"/group?name=group-1777", "topic-07777"},

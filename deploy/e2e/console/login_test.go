@@ -17,6 +17,7 @@ func TestACL(t *testing.T) {
 	t.Parallel()
 	t.Run("login", testLogin)
 	t.Run("actions", testActions)
+	t.Run("usage", testUsage)
 }
 
 // testLogin: with rights on, a visitor sees what their account may see, although the console was started with the

@@ -281,7 +281,7 @@ func askAll[S any](
 func (c *Cluster) askAllForReports(ctx context.Context, all *sync.WaitGroup, addresses []string) [][]*clusterv1.Proxy {
 	reported := make([][]*clusterv1.Proxy, len(addresses))
 	for i, addr := range addresses {
-		all.Go(func() { reported[i] = c.askForReports(ctx, addr) })
+		all.Go(func() { reported[i], _ = c.askForReports(ctx, addr) }) // Other nodes have the reports too.
 	}
 	return reported
 }
@@ -294,19 +294,18 @@ func proxiesOf(reports []*clusterv1.Proxy) (proxies []ProxyStatus) {
 }
 
 // askForReports returns the reports that a proxy or a config sync node has. Their contents get a patience of their own.
-func (c *Cluster) askForReports(ctx context.Context, addr string) []*clusterv1.Proxy {
+func (c *Cluster) askForReports(ctx context.Context, addr string) ([]*clusterv1.Proxy, error) {
 	var asking sync.WaitGroup
 	answers := askAll(ctx, c, &asking, "describe", []string{addr}, describeOn)
 	asking.Wait()
 	said := answers[0].Status
 	if len(said.GetListedReports()) == 0 {
-		return said.GetProxies()
+		return said.GetProxies(), answers[0].Err
 	}
 	complete := func(ctx context.Context) ([]*clusterv1.Proxy, error) {
 		return c.reports.reportsOf(ctx, addr, said), nil
 	}
-	reports, _ := await(ctx, &c.probes, "reports "+addr, c.statusPatience(), complete) // Other nodes have them too.
-	return reports
+	return await(ctx, &c.probes, "reports "+addr, c.statusPatience(), complete)
 }
 
 // storageStatus fetches a storage's epochs and settings only when they have changed.

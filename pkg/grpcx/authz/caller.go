@@ -282,6 +282,18 @@ func (c *Caller) CheckWatch() error {
 	return c.Check(rights.Get, c.g.ClusterResource())
 }
 
+// LimitToOwnAccount returns the account to which a list is limited, where "" stands for all. A caller that may not
+// watch the cluster gets only its own account. The callers without credentials do not count as one account.
+func (c *Caller) LimitToOwnAccount(asked string) (string, error) {
+	if c.MayWatch() {
+		return asked, nil
+	}
+	if own := c.Name(); own != "" && own != rights.Anonymous && (asked == "" || asked == own) {
+		return own, nil
+	}
+	return asked, c.CheckWatch()
+}
+
 // Hold is Check for a right that the call needs as long as it lasts: see Watch.
 func (c *Caller) Hold(anyOf rights.Action, on rights.Resource) error {
 	c.Checks()

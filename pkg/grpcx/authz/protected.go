@@ -73,7 +73,7 @@ func (g *Guard) originOfCall(ctx context.Context) Origin {
 // isReserved reports whether a method is for nodes and administrators.
 func (m *method) isReserved() bool {
 	opened := m.g.o.OpenAdminAPI && ofAdminAPI(m.name)
-	return m.g.Mode() != Off && (m.Node || m.audited) && !opened
+	return m.g.Mode() != Off && (m.Node || m.Reserved || m.audited) && !opened
 }
 
 // needsCaller reports whether a call must be checked.

@@ -35,6 +35,7 @@ type Right struct {
 	Text        string
 	Super, Node bool
 	Strict      bool
+	Reserved    bool // it needs credentials in every mode but Off
 	ByHandler   bool
 	DeadLetters bool // dead letters of the caller's groups need no right on their topic
 	Needs       []Need
@@ -72,6 +73,8 @@ func parseRight(text string, request protoreflect.MessageDescriptor) (Right, err
 			r.Node = true
 		case clause == "strict":
 			r.Strict = true
+		case clause == "reserved":
+			r.Reserved = true
 		case clause == "own dead letters":
 			r.DeadLetters = true
 		case strings.HasPrefix(clause, "handler: "):

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -77,9 +78,14 @@ func (g *guarded) table() *rightstest.Table {
 				Needs: seeTopic, Request: &storagev1.GetHeadsRequest{Positions: []*client.Position{{Topic: "orders"}}},
 				Lists: "store_timestamp",
 			},
-			"MessageService.ListQueues":   {Needs: seeTopic, Request: &storagev1.ListQueuesRequest{}, Lists: "orders"},
-			"MessageService.FollowQueues": {Needs: seeTopic, Request: &storagev1.FollowQueuesRequest{}, Lists: "orders"},
-			"MessageService.WatchQueues":  {Needs: seeTopic, Request: &storagev1.WatchQueuesRequest{}, Lists: "orders"},
+			"MessageService.ListQueues":     {Needs: seeTopic, Request: &storagev1.ListQueuesRequest{}, Lists: "orders"},
+			"MessageService.FollowQueues":   {Needs: seeTopic, Request: &storagev1.FollowQueuesRequest{}, Lists: "orders"},
+			"MessageService.WatchQueues":    {Needs: seeTopic, Request: &storagev1.WatchQueuesRequest{}, Lists: "orders"},
+			"MessageService.ListTopicSizes": {Needs: seeTopic, Request: &storagev1.ListTopicSizesRequest{}, Lists: "orders"},
+			"UsageRelayService.GetUsage": {
+				Needs:   on(rights.ClusterKind, rights.Get),
+				Request: &clusterv1.GetUsageRequest{Query: &clusterv1.UsageQuery{Account: "another"}},
+			},
 			"DeliveryService.EndTransaction": {Needs: pub, Request: &storagev1.EndTransactionRequest{
 				TransactionId: half.GetTransactionId(), ProducerGroup: "producers", Outcome: rollback,
 			}},

@@ -156,6 +156,9 @@ func (s accountService) RotateSecret(
 	c := &config.RightsChange{Account: req.GetName()}
 	c.Change = &configsyncv1.RightsChange_SetSecret{SetSecret: rotation}
 	invalid := cmp.Or(checkAccountName("name", c.GetAccount()), err)
+	if invalid == nil {
+		invalid = s.checkRotation(ctx, req, c)
+	}
 	changed, err := s.change(ctx, c, req.GetValidateOnly(), invalid)
 	return &adminv1.RotateSecretResponse{Changed: changed}, err
 }

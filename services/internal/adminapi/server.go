@@ -40,6 +40,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	adminv1.RegisterAccountServiceServer(to, accountService{Server: s})
 	adminv1.RegisterConsumerGroupServiceServer(to, consumerGroupService{Server: s})
 	adminv1.RegisterTopicServiceServer(to, topicService{Server: s})
+	adminv1.RegisterUsageServiceServer(to, usageService{Server: s})
 	adminv1.RegisterClusterServiceServer(to, clusterService{Server: s, noticeTurn: make(chan struct{}, 1)})
 	adminv1.RegisterEventServiceServer(to, eventService{Server: s})
 	adminv1.RegisterMessageServiceServer(to, messageService{Server: s})

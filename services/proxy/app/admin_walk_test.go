@@ -45,6 +45,8 @@ var plausibleRequests = map[string]string{
 	"CountDeadLetters": `group:"$"`,
 	"ListDeadLetters":  `group:"$"`, "ExportDeadLetters": `group:"$"`, "ResendDeadLetters": `group:"$"`,
 
+	"ListTopicUsage": `prefix:"p"`, "ListAccountUsage": "", "ListClients": "",
+
 	"WhoAmI": "", "CreateAccount": `account{name:"$-new" super:true} secret:"a secret"`, "GetAccount": `name:"$"`,
 	"ListAccounts": "", "UpdateAccount": `account{name:"$" super:true} update_mask{paths:"super"}`,
 	"RotateSecret": `name:"$" secret:"another secret"`, "DeleteAccount": `name:"$"`,

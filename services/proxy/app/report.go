@@ -33,6 +33,9 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 	a.Host, a.Listen, a.Version, a.StartedAt = host, main.Addr().String(), env.Version, time.Now()
 	a.RecentlyHitLimits, a.RouteMode = shared.RecentLimits, routeKinds[c.Classic.Routes]
 	a.RightsMode = shared.Gate.Mode()
+	a.ReportUsage = func(q *clusterv1.UsageQuery) *clusterv1.UsageReport {
+		return shared.Usage.Report(q, shared.Gate.Snapshot())
+	}
 	if node != nil {
 		a.Settings = c.groupSettings()
 		a.InProcessStorageNode = &clusterv1.Node{

@@ -430,6 +430,7 @@ func (a *app) registerServices(lanes *lane.Server) error {
 	a.rights.Register(a.server)
 	messages := rpc.NewMessageServer(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()
+	messages.TopicSizes = a.store.TopicSizes
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Epoch }
 	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
 	messages.Deletions = rpc.Deletions{AwaitRemoval: a.topics.AwaitRemoval, Record: a.store.RecordDeletion}

@@ -554,7 +554,9 @@ type RotateSecretRequest struct {
 	// Ends the previous secret now, and keeps the present one.
 	Finish bool `protobuf:"varint,4,opt,name=finish,proto3" json:"finish,omitempty"`
 	// Checks the request, and changes nothing.
-	ValidateOnly  bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	ValidateOnly bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// Ends the previous secret even if clients still use it.
+	Force         bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -620,6 +622,13 @@ func (x *RotateSecretRequest) GetFinish() bool {
 func (x *RotateSecretRequest) GetValidateOnly() bool {
 	if x != nil {
 		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *RotateSecretRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -1459,13 +1468,14 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"g\n" +
 	"\x15UpdateAccountResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x124\n" +
-	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\xd4\x01\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\xf0\x01\n" +
 	"\x13RotateSecretRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12\x1f\n" +
 	"\x06secret\x18\x02 \x01(\tB\a\xe2A\x01\x01\x80\x01\x01R\x06secret\x129\n" +
 	"\aoverlap\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x01R\aoverlap\x12\x1c\n" +
 	"\x06finish\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x06finish\x12)\n" +
-	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"0\n" +
+	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12\x1a\n" +
+	"\x05force\x18\x06 \x01(\bB\x04\xe2A\x01\x01R\x05force\"0\n" +
 	"\x14RotateSecretResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\"[\n" +
 	"\x14DeleteAccountRequest\x12\x18\n" +

@@ -54,7 +54,9 @@ type AccountServiceClient interface {
 	// UpdateAccount changes some settings, and keeps the others. It fails with ACCOUNT_NOT_FOUND, and with LAST_ADMIN if no
 	// enabled Super account would be left.
 	UpdateAccount(ctx context.Context, in *UpdateAccountRequest, opts ...grpc.CallOption) (*UpdateAccountResponse, error)
-	// RotateSecret gives an account a new secret, or ends its previous one. It fails with ACCOUNT_NOT_FOUND.
+	// RotateSecret gives an account a new secret, or ends its previous one. It fails with ACCOUNT_NOT_FOUND. A call
+	// that would end the previous secret fails with SECRET_IN_USE while a connected client uses it, and with
+	// SECRET_USE_UNKNOWN while a proxy does not answer, unless `force` is set or `overlap` is zero.
 	RotateSecret(ctx context.Context, in *RotateSecretRequest, opts ...grpc.CallOption) (*RotateSecretResponse, error)
 	// DeleteAccount removes an account with its rules, and ends its open streams. An unknown account is no error. It fails
 	// with LAST_ADMIN if no enabled Super account would be left.
@@ -226,7 +228,9 @@ type AccountServiceServer interface {
 	// UpdateAccount changes some settings, and keeps the others. It fails with ACCOUNT_NOT_FOUND, and with LAST_ADMIN if no
 	// enabled Super account would be left.
 	UpdateAccount(context.Context, *UpdateAccountRequest) (*UpdateAccountResponse, error)
-	// RotateSecret gives an account a new secret, or ends its previous one. It fails with ACCOUNT_NOT_FOUND.
+	// RotateSecret gives an account a new secret, or ends its previous one. It fails with ACCOUNT_NOT_FOUND. A call
+	// that would end the previous secret fails with SECRET_IN_USE while a connected client uses it, and with
+	// SECRET_USE_UNKNOWN while a proxy does not answer, unless `force` is set or `overlap` is zero.
 	RotateSecret(context.Context, *RotateSecretRequest) (*RotateSecretResponse, error)
 	// DeleteAccount removes an account with its rules, and ends its open streams. An unknown account is no error. It fails
 	// with LAST_ADMIN if no enabled Super account would be left.

@@ -45,6 +45,7 @@ var (
 	//   Get Cluster                 on the server's cluster; also Ledger, for the server's ledger group
 	//   own dead letters            Get on G stands in for the right on Topic:%DLQ%G; the handler checks each message
 	//   strict                      enforced in mode audit too, and refused where rights are off
+	//   reserved                    needs credentials in the modes protected and audit too, although it only reads
 	//   handler: TEXT               the handler checks what TEXT says; an answer without a check is withheld. It comes last.
 	//
 	// Calls that need Super, or only Create, Update or Delete, are written to the audit log. These and the calls of nodes

@@ -486,6 +486,8 @@ type Proxy struct {
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
 	// Its rights.mode.
 	RightsMode string `protobuf:"bytes,11,opt,name=rights_mode,json=rightsMode,proto3" json:"rights_mode,omitempty"`
+	// Internal. It answers the questions of UsageRelayService, which version 0.9.0 does not.
+	ServesUsage bool `protobuf:"varint,30,opt,name=serves_usage,json=servesUsage,proto3" json:"serves_usage,omitempty"`
 	// The certificates of the proxy that expire within 30 days.
 	ExpiringCertificates []*ExpiringCertificate `protobuf:"bytes,20,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
 	// Internal. How classic clients reach the proxy.
@@ -603,6 +605,13 @@ func (x *Proxy) GetRightsMode() string {
 		return x.RightsMode
 	}
 	return ""
+}
+
+func (x *Proxy) GetServesUsage() bool {
+	if x != nil {
+		return x.ServesUsage
+	}
+	return false
 }
 
 func (x *Proxy) GetExpiringCertificates() []*ExpiringCertificate {
@@ -1145,7 +1154,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x06log_id\x18\t \x01(\x06R\x05logId\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
 	" \x01(\bR\x0fknowsLiteTopics\x12\x14\n" +
-	"\x05drill\x18\v \x01(\bR\x05drill\"\xa1\x05\n" +
+	"\x05drill\x18\v \x01(\bR\x05drill\"\xc4\x05\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
@@ -1160,7 +1169,8 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x11knows_lite_topics\x18\n" +
 	" \x01(\bR\x0fknowsLiteTopics\x12\x1f\n" +
 	"\vrights_mode\x18\v \x01(\tR\n" +
-	"rightsMode\x12[\n" +
+	"rightsMode\x12!\n" +
+	"\fserves_usage\x18\x1e \x01(\bR\vservesUsage\x12[\n" +
 	"\x15expiring_certificates\x18\x14 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x12:\n" +
 	"\aclassic\x18\x16 \x01(\v2 .tandem.cluster.v1.ClassicAccessR\aclassic\x12+\n" +
 	"\x04node\x18\x15 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\x12=\n" +

@@ -3372,7 +3372,7 @@ var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xe6\x04\n" +
+	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\"tandem/storage/v1/topic_size.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xe6\x04\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\bqueue_id\x18\x02 \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x12\n" +
@@ -3669,7 +3669,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x18DELIVERY_STATE_COMMITTED\x10\x05\x12\x1e\n" +
 	"\x1aDELIVERY_STATE_ROLLED_BACK\x10\x06\x12\x1b\n" +
 	"\x17DELIVERY_STATE_GIVEN_UP\x10\a\x12 \n" +
-	"\x1cDELIVERY_STATE_TOPIC_DELETED\x10\b2\xb5\x10\n" +
+	"\x1cDELIVERY_STATE_TOPIC_DELETED\x10\b2\xbf\x11\n" +
 	"\x0eMessageService\x12\x8f\x01\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\"I\x92\xf5\x18Ehandler: Pub on the topic and its light queues, Create on a new topic\x12h\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\"\x13\x92\xf5\x18\x0fhandler: as Put\x12\x81\x01\n" +
@@ -3683,7 +3683,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"FindTopics\x12$.tandem.storage.v1.FindTopicsRequest\x1a%.tandem.storage.v1.FindTopicsResponse\"\x0f\x92\xf5\x18\vGet Cluster\x12\x90\x01\n" +
 	"\bGetHeads\x12\".tandem.storage.v1.GetHeadsRequest\x1a#.tandem.storage.v1.GetHeadsResponse\";\x92\xf5\x187handler: Get on the cluster, or Sub/Get on each message\x12y\n" +
 	"\n" +
-	"ListQueues\x12$.tandem.storage.v1.ListQueuesRequest\x1a%.tandem.storage.v1.ListQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic\x12~\n" +
+	"ListQueues\x12$.tandem.storage.v1.ListQueuesRequest\x1a%.tandem.storage.v1.ListQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic\x12\x87\x01\n" +
+	"\x0eListTopicSizes\x12(.tandem.storage.v1.ListTopicSizesRequest\x1a).tandem.storage.v1.ListTopicSizesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic0\x01\x12~\n" +
 	"\vWatchQueues\x12%.tandem.storage.v1.WatchQueuesRequest\x1a&.tandem.storage.v1.WatchQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic0\x01\x12\x83\x01\n" +
 	"\fFollowQueues\x12&.tandem.storage.v1.FollowQueuesRequest\x1a'.tandem.storage.v1.FollowQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic(\x010\x01\x12u\n" +
 	"\x10ExpireLiteQueues\x12*.tandem.storage.v1.ExpireLiteQueuesRequest\x1a+.tandem.storage.v1.ExpireLiteQueuesResponse\"\b\x92\xf5\x18\x04node\x12~\n" +
@@ -3753,10 +3754,12 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),         // 43: google.protobuf.Duration
 	(*FindTopicsRequest)(nil),           // 44: tandem.storage.v1.FindTopicsRequest
 	(*GetHeadsRequest)(nil),             // 45: tandem.storage.v1.GetHeadsRequest
-	(*GetTrafficRequest)(nil),           // 46: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),          // 47: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),            // 48: tandem.storage.v1.GetHeadsResponse
-	(*GetTrafficResponse)(nil),          // 49: tandem.storage.v1.GetTrafficResponse
+	(*ListTopicSizesRequest)(nil),       // 46: tandem.storage.v1.ListTopicSizesRequest
+	(*GetTrafficRequest)(nil),           // 47: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),          // 48: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),            // 49: tandem.storage.v1.GetHeadsResponse
+	(*ListTopicSizesResponse)(nil),      // 50: tandem.storage.v1.ListTopicSizesResponse
+	(*GetTrafficResponse)(nil),          // 51: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	42, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
@@ -3809,31 +3812,33 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	44, // 47: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
 	45, // 48: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
 	24, // 49: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	31, // 50: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	33, // 51: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
-	27, // 52: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
-	29, // 53: tandem.storage.v1.MessageService.RecordTopicDeletion:input_type -> tandem.storage.v1.RecordTopicDeletionRequest
-	38, // 54: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	46, // 55: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	8,  // 56: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	11, // 57: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	13, // 58: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	18, // 59: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	16, // 60: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	21, // 61: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	23, // 62: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	41, // 63: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	47, // 64: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	48, // 65: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	26, // 66: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	32, // 67: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	37, // 68: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
-	28, // 69: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
-	30, // 70: tandem.storage.v1.MessageService.RecordTopicDeletion:output_type -> tandem.storage.v1.RecordTopicDeletionResponse
-	39, // 71: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	49, // 72: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	56, // [56:73] is the sub-list for method output_type
-	39, // [39:56] is the sub-list for method input_type
+	46, // 50: tandem.storage.v1.MessageService.ListTopicSizes:input_type -> tandem.storage.v1.ListTopicSizesRequest
+	31, // 51: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	33, // 52: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
+	27, // 53: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
+	29, // 54: tandem.storage.v1.MessageService.RecordTopicDeletion:input_type -> tandem.storage.v1.RecordTopicDeletionRequest
+	38, // 55: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	47, // 56: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	8,  // 57: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	11, // 58: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	13, // 59: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	18, // 60: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	16, // 61: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	21, // 62: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	23, // 63: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	41, // 64: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	48, // 65: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	49, // 66: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	26, // 67: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	50, // 68: tandem.storage.v1.MessageService.ListTopicSizes:output_type -> tandem.storage.v1.ListTopicSizesResponse
+	32, // 69: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	37, // 70: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
+	28, // 71: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
+	30, // 72: tandem.storage.v1.MessageService.RecordTopicDeletion:output_type -> tandem.storage.v1.RecordTopicDeletionResponse
+	39, // 73: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	51, // 74: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	57, // [57:75] is the sub-list for method output_type
+	39, // [39:57] is the sub-list for method input_type
 	39, // [39:39] is the sub-list for extension type_name
 	39, // [39:39] is the sub-list for extension extendee
 	0,  // [0:39] is the sub-list for field type_name
@@ -3845,6 +3850,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 		return
 	}
 	file_tandem_storage_v1_head_proto_init()
+	file_tandem_storage_v1_topic_size_proto_init()
 	file_tandem_storage_v1_traffic_proto_init()
 	file_tandem_storage_v1_message_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[3].OneofWrappers = []any{}

@@ -30,6 +30,7 @@ const (
 	MessageService_FindTopics_FullMethodName          = "/tandem.storage.v1.MessageService/FindTopics"
 	MessageService_GetHeads_FullMethodName            = "/tandem.storage.v1.MessageService/GetHeads"
 	MessageService_ListQueues_FullMethodName          = "/tandem.storage.v1.MessageService/ListQueues"
+	MessageService_ListTopicSizes_FullMethodName      = "/tandem.storage.v1.MessageService/ListTopicSizes"
 	MessageService_WatchQueues_FullMethodName         = "/tandem.storage.v1.MessageService/WatchQueues"
 	MessageService_FollowQueues_FullMethodName        = "/tandem.storage.v1.MessageService/FollowQueues"
 	MessageService_ExpireLiteQueues_FullMethodName    = "/tandem.storage.v1.MessageService/ExpireLiteQueues"
@@ -77,6 +78,8 @@ type MessageServiceClient interface {
 	GetHeads(ctx context.Context, in *GetHeadsRequest, opts ...grpc.CallOption) (*GetHeadsResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
+	// Internal. ListTopicSizes lists the topics that have messages in this node's log, by name.
+	ListTopicSizes(ctx context.Context, in *ListTopicSizesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListTopicSizesResponse], error)
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error)
 	// Internal. FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now.
@@ -226,9 +229,28 @@ func (c *messageServiceClient) ListQueues(ctx context.Context, in *ListQueuesReq
 	return out, nil
 }
 
+func (c *messageServiceClient) ListTopicSizes(ctx context.Context, in *ListTopicSizesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListTopicSizesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &MessageService_ServiceDesc.Streams[2], MessageService_ListTopicSizes_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ListTopicSizesRequest, ListTopicSizesResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MessageService_ListTopicSizesClient = grpc.ServerStreamingClient[ListTopicSizesResponse]
+
 func (c *messageServiceClient) WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &MessageService_ServiceDesc.Streams[2], MessageService_WatchQueues_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &MessageService_ServiceDesc.Streams[3], MessageService_WatchQueues_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +269,7 @@ type MessageService_WatchQueuesClient = grpc.ServerStreamingClient[WatchQueuesRe
 
 func (c *messageServiceClient) FollowQueues(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowQueuesRequest, FollowQueuesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &MessageService_ServiceDesc.Streams[3], MessageService_FollowQueues_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &MessageService_ServiceDesc.Streams[4], MessageService_FollowQueues_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -337,6 +359,8 @@ type MessageServiceServer interface {
 	GetHeads(context.Context, *GetHeadsRequest) (*GetHeadsResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
+	// Internal. ListTopicSizes lists the topics that have messages in this node's log, by name.
+	ListTopicSizes(*ListTopicSizesRequest, grpc.ServerStreamingServer[ListTopicSizesResponse]) error
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error
 	// Internal. FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now.
@@ -396,6 +420,9 @@ func (UnimplementedMessageServiceServer) GetHeads(context.Context, *GetHeadsRequ
 }
 func (UnimplementedMessageServiceServer) ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListQueues not implemented")
+}
+func (UnimplementedMessageServiceServer) ListTopicSizes(*ListTopicSizesRequest, grpc.ServerStreamingServer[ListTopicSizesResponse]) error {
+	return status.Error(codes.Unimplemented, "method ListTopicSizes not implemented")
 }
 func (UnimplementedMessageServiceServer) WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchQueues not implemented")
@@ -616,6 +643,17 @@ func _MessageService_ListQueues_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MessageService_ListTopicSizes_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ListTopicSizesRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(MessageServiceServer).ListTopicSizes(m, &grpc.GenericServerStream[ListTopicSizesRequest, ListTopicSizesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MessageService_ListTopicSizesServer = grpc.ServerStreamingServer[ListTopicSizesResponse]
+
 func _MessageService_WatchQueues_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(WatchQueuesRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -776,6 +814,11 @@ var MessageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "GetStream",
 			Handler:       _MessageService_GetStream_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ListTopicSizes",
+			Handler:       _MessageService_ListTopicSizes_Handler,
 			ServerStreams: true,
 		},
 		{

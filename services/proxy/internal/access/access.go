@@ -103,7 +103,9 @@ func (p *Authenticator) GRPCCaller(method, authorization, dateTime string) Calle
 		if !found { // The whole token may be a secret.
 			name = ""
 		}
-		return p.newCaller(method, name, authz.ByToken(token))
+		who := p.newCaller(method, name, authz.ByToken(token))
+		who.credential.token = token
+		return who
 	}
 	signed, err := parseGRPCSignature(authorization, dateTime)
 	return p.callerBySignature(method, &signed, err)
@@ -133,7 +135,7 @@ func (p *Authenticator) callerBySignature(method string, signed *signedRequest, 
 		secrets = id.Secrets()
 	}
 	secret := p.verifier.Verify(signed, secrets)
-	return p.newCaller(method, name, func(s *rights.Snapshot) (*rights.Identity, error) {
+	who := p.newCaller(method, name, func(s *rights.Snapshot) (*rights.Identity, error) {
 		id, err := s.ByName(name)
 		if err != nil {
 			return nil, err
@@ -145,17 +147,20 @@ func (p *Authenticator) callerBySignature(method string, signed *signedRequest, 
 		}
 		return nil, rights.ErrBadCredentials
 	})
+	who.credential.secret = secret
+	return who
 }
 
 func (p *Authenticator) newCaller(method, claimed string, proof authz.Proof) Caller {
-	return Caller{p.gate.NewCaller(method, p.origin, claimed, proof), p.gate, claimed}
+	return Caller{Caller: p.gate.NewCaller(method, p.origin, claimed, proof), gate: p.gate, accessKey: claimed}
 }
 
 // Caller is who makes a request. The zero value is for a request that needs no check, and may do everything.
 type Caller struct {
 	*authz.Caller
-	gate      *Gate
-	accessKey string
+	gate       *Gate
+	accessKey  string
+	credential Credential
 }
 
 type callerContextKey struct{}

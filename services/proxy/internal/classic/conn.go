@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/sends"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // smallHeader bounds the headers that the connection's own parser reads, which needs no map for a send. It is in bytes.
@@ -45,6 +46,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{Conn: s.env.NewConn(nc, s.env.Brokers.ByName(port.BrokerName)), server: s}
 	c.Owner, c.OnVIPPort, c.Authenticator = c, port.VIP, s.env.Core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
 	c.ClientAddr = s.env.Core.Gate.ClientAddr(nc.RemoteAddr())
+	c.Usage = s.env.Core.Usage.NewConn(usage.Classic, c.ClientAddr)
 	c.reader = c.NewReader()
 	c.routes = s.nameServer.NewConn(c.Conn)
 	c.client = s.clients.NewConn(c.Conn)
@@ -60,6 +62,7 @@ func (c *conn) run() {
 		c.LogFailure("Frame", err)
 	}
 	c.Close()
+	c.Usage.Close()
 	c.pulls.WakePulls()
 	c.pulls.ReportFinalProgress()
 	c.client.LeaveProducerGroups()

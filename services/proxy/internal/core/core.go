@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/overload"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // Options are the limits and the telemetry of a Core.
@@ -36,6 +37,8 @@ type Core struct {
 	Producers *Producers
 	// Clients counts those that are connected, and the others count messages. The protocols add to them.
 	Clients, Sent, Delivered, Acknowledged atomic.Int64
+	// Usage counts for each client and account.
+	Usage usage.Meter
 
 	// Waiting is the memory of parked pulls and receives. Sends do not use it.
 	Waiting overload.Budget

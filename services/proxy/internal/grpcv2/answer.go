@@ -59,7 +59,9 @@ func (a answer) batch(ctx context.Context, b core.Batch) error {
 	}
 	a.follow(to, b, n, bytes)
 	a.s.core.Delivered.Add(int64(n))
-	access.CallerFrom(ctx).Received(int(bytes))
+	who := access.CallerFrom(ctx)
+	who.Received(int(bytes))
+	counterFor(ctx, to.client, who).Received(n, int(bytes))
 	return nil
 }
 

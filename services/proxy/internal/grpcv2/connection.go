@@ -10,14 +10,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/overload"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // connection is what the proxy knows of the way to its clients: whether it has broken, and for whom it is too slow.
 type connection struct {
 	*grpcx.Connection
 
-	met  sync.Once // sets peer
-	peer *access.Authenticator
+	met   sync.Once // sets peer and usage
+	peer  *access.Authenticator
+	usage atomic.Pointer[usage.Conn]
 
 	// sendMemory is what the connection's sends hold of the SendGate, and lastSendBytes the size of its last request.
 	sendMemory, lastSendBytes atomic.Int64

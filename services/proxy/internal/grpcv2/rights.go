@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // right is what a method needs. It is checked before anything is looked up, so a refusal shows no name to exist.
@@ -142,6 +143,9 @@ func (s *Server) identify(ctx context.Context, method string) (context.Context, 
 		p, _ := peer.FromContext(ctx) // gRPC gives each call one
 		_, state := authz.PeerOf(ctx)
 		conn.peer = s.core.Gate.NewAuthenticator(p.Addr, state)
+		counted := s.core.Usage.NewConn(usage.GRPC, s.core.Gate.ClientAddr(p.Addr))
+		conn.usage.Store(counted)
+		conn.WhenBroken(counted.Close)
 	})
 	if who := access.CallerFrom(ctx); conn.peer == nil || who.Caller != nil {
 		return ctx, who

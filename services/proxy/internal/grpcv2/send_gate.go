@@ -68,7 +68,7 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	c := connectionOf(ctx)
 	if !g.hasMemory(c, 0) {
 		g.limits.Reach(overload.LimitSendMemory)
-		return ctx, errBusy
+		return ctx, c.refuseSend(errBusy)
 	}
 	if !g.waiting.IsBusy() {
 		return ctx, nil
@@ -80,7 +80,7 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	r := admission.Request{Sender: c, Work: 1, TimeLeft: min(timeLeft, maxCallsTime)}
 	if g.isTooLate(startBy, now) || g.waiting.Judge(r) == admission.Refuse {
 		g.waiting.Refused(1)
-		return ctx, g.refuseForProcessor(now)
+		return ctx, c.refuseSend(g.refuseForProcessor(now))
 	}
 	// A busy process may not run the call's goroutine for a long time, so the call counts from now on. gRPC may still
 	// drop it without a word, and then only its context ends.
@@ -215,7 +215,7 @@ func (c *sendCall) read(ctx context.Context, decode func(any) error, req any) er
 	}
 	if !c.reserve(ctx, size) {
 		g.limits.Reach(overload.LimitSendMemory)
-		return errBusy
+		return c.conn.refuseSend(errBusy)
 	}
 	if err := decode(req); err != nil {
 		return err
@@ -256,7 +256,7 @@ func (c *sendCall) intercept(
 		switch {
 		case c.gate.isTooLate(c.startBy, time.Now()):
 			c.leaveQueue(admission.Late)
-			return nil, c.gate.refuseForProcessor(time.Now())
+			return nil, c.conn.refuseSend(c.gate.refuseForProcessor(time.Now()))
 		case ctx.Err() != nil:
 			c.leaveQueue(admission.Late)
 		default:

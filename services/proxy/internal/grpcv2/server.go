@@ -17,6 +17,7 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // Options are the limits and the telemetry of a Server.
@@ -74,8 +75,8 @@ func clientID(ctx context.Context) string {
 	return fmt.Sprintf("%s#%x", strings.ToValidUTF8(id[:maxClientID-1-2*sha256.Size], ""), sha256.Sum256([]byte(id)))
 }
 
-func checkClientID(ctx context.Context) error {
-	if id := clientID(ctx); id == "" || !utf8.ValidString(id) {
+func checkClientID(id string) error {
+	if id == "" || !utf8.ValidString(id) {
 		return refuse(v2.Code_CLIENT_ID_REQUIRED, "set the header x-mq-client-id to a name of this client")
 	}
 	return nil
@@ -90,6 +91,13 @@ func peerAddress(ctx context.Context) string {
 
 // call is the frame of every call but Telemetry: it checks the right, runs f, and measures, traces and logs the outcome.
 func (s *Server) call(ctx context.Context, method string, req any, f func(context.Context) error) *v2.Status {
+	return s.countedCall(ctx, method, req, func(ctx context.Context, _ *usage.Counter) error { return f(ctx) })
+}
+
+// countedCall is call for a handler that adds to its client's usage.
+func (s *Server) countedCall(
+	ctx context.Context, method string, req any, f func(context.Context, *usage.Counter) error,
+) *v2.Status {
 	start := time.Now()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -98,12 +106,12 @@ func (s *Server) call(ctx context.Context, method string, req any, f func(contex
 	}
 	ctx, span := s.startCall(ctx, method)
 	ctx, who := s.identify(ctx, method)
-	err := s.authorize(who, method, req)
-	if err == nil {
-		err = checkClientID(ctx)
-	}
-	if err == nil {
-		err = f(ctx)
+	id := clientID(ctx)
+	counter, err := counterFor(ctx, id, who), s.authorize(who, method, req)
+	if err != nil {
+		counter.Refused(usage.Denied)
+	} else if err = checkClientID(id); err == nil {
+		err = f(ctx, counter)
 	}
 	if errors.Is(err, core.ErrParked) { // the call counts when it is answered
 		endSpan(span, statusOK)

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 const (
@@ -70,10 +71,12 @@ func (s *Server) askToWait(ownID string, polling time.Duration) {
 // the client opens one at another proxy.
 func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	ctx, who := s.identify(tracing.Untraced(stream.Context()), "Telemetry")
+	counter := counterFor(ctx, clientID(ctx), who)
 	if err := refuseStream(stream, who); err != nil {
+		counter.Refused(usage.Denied)
 		return err
 	}
-	if err := checkClientID(ctx); err != nil {
+	if err := checkClientID(clientID(ctx)); err != nil {
 		return errdefs.Invalid("x-mq-client-id", "%v", err)
 	}
 	if err := stream.SendHeader(nil); err != nil { // the Rust client waits for it

@@ -51,6 +51,8 @@ type Announcer struct {
 	RightsMode string
 	// ExpiringCertificates returns the expiring certificates of the proxy. It may be nil.
 	ExpiringCertificates func() []*clusterv1.ExpiringCertificate
+	// ReportUsage answers a question about the proxy's clients.
+	ReportUsage func(*clusterv1.UsageQuery) *clusterv1.UsageReport
 
 	log                *slog.Logger
 	network            *network.Network
@@ -126,6 +128,7 @@ func (a *Announcer) OwnReport() *clusterv1.Proxy {
 		Host: a.ReportedHost(), Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
 		Draining: a.draining.Load(), RightsMode: a.RightsMode, Settings: proto.CloneOf(a.Settings),
 		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.InProcessStorageNode),
+		ServesUsage:     true,
 		KnowsLiteTopics: true, // Version 0.9.0 reads it.
 	}
 	if p.Classic != nil {
@@ -215,6 +218,9 @@ func (a *Announcer) startRound(ctx context.Context, report *clusterv1.Proxy, cal
 		}
 		calls.Go(func() {
 			r.announce(ctx, report)
+			if r.state().lastAnswer != nil && r.servesUsage.CompareAndSwap(false, true) {
+				calls.Go(func() { a.serveUsage(ctx, r) })
+			}
 			isSource := slices.Contains(sources, r)
 			if isSource {
 				a.refreshPeerReports(ctx, r)

@@ -3,6 +3,7 @@
 //	announce.go, directory.go   Proxies exchange reports through the config sync nodes.
 //	registry.go, contents.go    A report that has not changed travels as its digest, in both directions.
 //	sources.go                  A proxy reports to all nodes, but fetches the others' reports from a few.
+//	usage.go                    A proxy lists its clients when a config sync node asks for them.
 //	view.go, placement.go       These pure rules choose the proxy that a classic route names.
 //	successor.go                A stopping proxy with local routes hands its clients over.
 //	cutoff.go                   A proxy that is cut off from a serving master sends its clients away.

@@ -73,6 +73,8 @@ type MessageServer struct {
 	EpochID func() uint64
 	// Traffic is set before GetTraffic is called.
 	Traffic store.Traffic
+	// TopicSizes is set before ListTopicSizes is called.
+	TopicSizes func(ctx context.Context, prefix string) []store.TopicSize
 	// FlushTimeout is the longest wait of a put for the flush; 0: puts do not wait for it.
 	FlushTimeout time.Duration
 	// MaxBatch is the largest number of messages in a packed batch.

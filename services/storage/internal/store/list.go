@@ -1,6 +1,8 @@
 package store
 
 import (
+	"context"
+
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
@@ -61,4 +63,12 @@ func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int
 		}
 	}
 	return out, nil
+}
+
+// TopicSize is what a topic has in the log.
+type TopicSize = queue.TopicSize
+
+// TopicSizes returns the topics with a prefix that have messages, by name. It may read consume queues until ctx ends.
+func (s *Store) TopicSizes(ctx context.Context, prefix string) []TopicSize {
+	return s.queues.TopicSizes(ctx, prefix)
 }

@@ -68,6 +68,7 @@ type Queues interface {
 	List() []*queue.Queue
 	From(topic string, id int32) iter.Seq[*queue.Queue]
 	Watch() *queue.Watcher
+	TopicSizes(ctx context.Context, prefix string) []TopicSize
 	// Lite returns the queues of lite topics. Of the other methods, only Lookup has them.
 	Lite() *lite.Table
 	// Batched reports whether the topic's messages are packed in batches, which have no queues here.

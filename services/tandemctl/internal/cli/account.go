@@ -160,19 +160,20 @@ func (a *app) accountSwitchCommand(verb, short string, disabled bool) *cobra.Com
 func (a *app) accountRotateCommand() *cobra.Command {
 	var secretFile string
 	var overlap time.Duration
-	var finish bool
+	var finish, force bool
 	cmd := &cobra.Command{
 		Use:   "rotate NAME",
 		Short: "Give an account a new secret; the old secret stays valid during the changeover",
 		Long: "Give an account a new secret. The present secret stays valid until you give --finish, until the time\n" +
-			"of --overlap ends, or until the next rotation. The new secret is the only output on stdout.",
+			"of --overlap ends, or until the next rotation. The new secret is the only output on stdout.\n" +
+			"While connected clients use the previous secret, --finish and the next rotation need --force.",
 		Example: "  tandemctl account rotate shop\n" +
 			"  tandemctl account rotate shop --finish      # when all applications have the new secret\n" +
 			"  tandemctl account rotate shop --overlap 0   # the secret has leaked",
 		Args: oneName("account"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx, timed := cmd.Context(), cmd.Flags().Changed("overlap")
-			req := &adminv1.RotateSecretRequest{Name: args[0], Finish: finish}
+			req := &adminv1.RotateSecretRequest{Name: args[0], Finish: finish, Force: force}
 			rotate := func(api accountAPI) (accountChangeResponse, error) { return api.RotateSecret(ctx, req) }
 			end := "until `tandemctl account rotate " + errdefs.ShellWord(args[0]) + " --finish`"
 			switch {
@@ -202,6 +203,7 @@ func (a *app) accountRotateCommand() *cobra.Command {
 	cmd.Flags().DurationVar(&overlap, "overlap", 0,
 		"keep the present secret valid for this `time`; by default it stays valid until --finish")
 	cmd.Flags().BoolVar(&finish, "finish", false, "invalidate the previous secret now, and create no new one")
+	cmd.Flags().BoolVar(&force, "force", false, "invalidate the previous secret even if connected clients use it")
 	return cmd
 }
 

@@ -31,13 +31,24 @@ type listResponse interface {
 // chosen broker groups are missing from any page, it returns the response with an *admin.PartialError.
 func mergedPages[Q listRequest, R listResponse](
 	ctx context.Context, api *adminAPI, list func(context.Context, Q, ...grpc.CallOption) (R, error), req Q,
+) (R, error) {
+	all, err := allPages(ctx, list, req)
+	if err != nil {
+		return all, err
+	}
+	unchosen := func(f *adminv1.Failure) bool { return isUnchosen(f, req.GetBroker()) }
+	return all, api.missing(slices.DeleteFunc(addMissing(nil, all.GetMissing()), unchosen))
+}
+
+// allPages reads all pages of a list, and returns them as one response, which is nil if a call has failed.
+func allPages[Q proto.Message, R listResponse](
+	ctx context.Context, list func(context.Context, Q, ...grpc.CallOption) (R, error), req Q,
 ) (all R, _ error) {
 	set := func(field protoreflect.Name, value any) {
 		m := req.ProtoReflect()
 		m.Set(m.Descriptor().Fields().ByName(field), protoreflect.ValueOf(value))
 	}
 	set("page_size", int32(largestPageSize))
-	var missing []*adminv1.Failure
 	for first := true; ; first = false {
 		page, err := list(ctx, req)
 		switch {
@@ -48,10 +59,8 @@ func mergedPages[Q listRequest, R listResponse](
 		default:
 			proto.Merge(all, page)
 		}
-		missing = addMissing(missing, page.GetMissing())
 		if page.GetNextPageToken() == "" {
-			unchosen := func(f *adminv1.Failure) bool { return isUnchosen(f, req.GetBroker()) }
-			return all, api.missing(slices.DeleteFunc(missing, unchosen))
+			return all, nil
 		}
 		set("page_token", page.GetNextPageToken())
 	}

@@ -130,7 +130,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.recallCommand(), a.transactionCommand())
 	group("Topics and consumer groups", a.topicCommand(), a.queuesCommand(), a.groupCommand(), a.offsetCommand(),
 		a.configCommand())
-	group("Access control", a.accountCommand(), a.rightsCommand())
+	group("Access control and usage", a.accountCommand(), a.rightsCommand(), a.usageCommand())
 	group("Nodes and failover", a.promoteCommand(), a.demoteCommand(), a.rollbackCommand(), a.standbyCommand(),
 		a.retireCommand(), a.eventsCommand())
 	group("Backups", a.backupCommand(), a.archiveCommand(), a.restoreCommand())

@@ -17,7 +17,7 @@ func TestUsageErrors(t *testing.T) {
 		want string
 	}{
 		{"stauts", `there is no command "stauts"; did you mean "status"?`},
-		{"xyzzy-plugh", `there is no command "xyzzy-plugh"; there are account, archive, backup, bench, completion, config, console, consume, context, demote, dlq, events, flush, get, group, ledger, offset, playground, promote, put, queues, range, recall, repair, restore, retire, rights, rollback, scrub, standby, status, tail, topic, transaction, verify, version`},
+		{"xyzzy-plugh", `there is no command "xyzzy-plugh"; there are account, archive, backup, bench, completion, config, console, consume, context, demote, dlq, events, flush, get, group, ledger, offset, playground, promote, put, queues, range, recall, repair, restore, retire, rights, rollback, scrub, standby, status, tail, topic, transaction, usage, verify, version`},
 		{"put --topc t x", "tandemctl put has no flag --topc; did you mean --topic?"},
 		{"status --zzzzzzzz", "tandemctl status has no flag --zzzzzzzz; see tandemctl status --help"},
 		{"status -z", "tandemctl status has no flag -z; see tandemctl status --help"},

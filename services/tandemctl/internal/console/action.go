@@ -157,8 +157,9 @@ func (s *server) record(r *http.Request, v *view, question string, err error) {
 		v.login.Account, r.RemoteAddr, question, outcome)
 }
 
-// changeable returns the cluster as a view's actions call it, unless a change could go to another one.
-func (s *server) changeable(ctx context.Context, v *view, a *action) (*admin.Cluster, error) {
+// privileged returns the cluster with the operator's key where there are no accounts. It fails if that key could reach
+// another cluster.
+func (s *server) privileged(ctx context.Context, v *view) (*admin.Cluster, error) {
 	c, err := v.reached()
 	if err != nil {
 		return nil, err
@@ -171,6 +172,15 @@ func (s *server) changeable(ctx context.Context, v *view, a *action) (*admin.Clu
 		}
 	}
 	if _, err := c.Broker(""); errors.Is(err, admin.ErrMixedClusters) {
+		return nil, err
+	}
+	return c, nil
+}
+
+// changeable returns the cluster as an action calls it.
+func (s *server) changeable(ctx context.Context, v *view, a *action) (*admin.Cluster, error) {
+	c, err := s.privileged(ctx, v)
+	if err != nil {
 		return nil, err
 	}
 	if a.needs != nil {

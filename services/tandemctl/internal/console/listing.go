@@ -28,7 +28,7 @@ type column struct{ Name, Class, Order, Href string }
 func (l listing) Column(name, key, class string) column {
 	c := column{Name: name, Class: class, Href: l.href(key, 1)}
 	switch {
-	case key == l.Sort && key == "":
+	case key == l.Sort && (key == "" || key == "name"):
 		c.Order = "ascending"
 	case key == l.Sort:
 		c.Order = "descending"

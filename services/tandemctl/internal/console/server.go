@@ -127,7 +127,7 @@ func parse(o Options) map[string]*template.Template {
 		"oldest": firstKept, "shellWord": errdefs.ShellWord,
 		"size": human.Size, "duration": human.Duration, "plural": human.Plural, "join": strings.Join,
 		"allows": o.Allow.Has, "hasTraces": func() bool { return o.Traces != nil },
-		"counted": counted, "elapsed": elapsed, "spanName": spanName,
+		"counted": counted, "elapsed": elapsed, "spanName": spanName, "sizePerSecond": sizePerSecond,
 	}).ParseFS(files, "templates/layout.html"))
 	all := map[string]*template.Template{}
 	names, _ = fs.Glob(files, "templates/*")
@@ -148,6 +148,7 @@ var tabs = []tab{
 	{"Delayed", "/delayed"},
 	{"Dead letters", "/dead-letters"},
 	{"Events", "/events"},
+	{"Usage", "/usage"},
 	{"Traces", "/traces"},
 	{"Nodes", "/nodes"},
 }
@@ -165,6 +166,9 @@ func (s *server) handler() http.Handler {
 	mux.Handle("GET /dead-letters", s.show("/dead-letters", s.asking(askTime, s.deadLettersPage)))
 	mux.Handle("GET /delayed", s.show("/delayed", waitingPage))
 	mux.Handle("GET /events", s.show("/events", s.asking(askTime, eventsPage)))
+	mux.Handle("GET /usage", s.show("/usage", s.asking(askTime, topicUsagePage)))
+	mux.Handle("GET /usage/accounts", s.show("/usage", s.asking(askTime, s.accountUsagePage)))
+	mux.Handle("GET /usage/clients", s.show("/usage", s.asking(askTime, s.clientUsagePage)))
 	mux.Handle("GET /nodes", s.show("/nodes", nodesPage))
 	mux.Handle("GET /traces", s.show("/traces", s.withTraces(s.tracesPage)))
 	mux.Handle("GET /trace", s.show("/traces", s.withTraces(s.tracePage)))

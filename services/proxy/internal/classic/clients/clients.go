@@ -80,6 +80,7 @@ func (c *Conn) Register(who access.Caller, id string) (own string) {
 		s.idsByConn[c], s.byClientID[id], s.byReplyID[own] = clientIDs{id, own},
 			append(s.byClientID[id], c), append(s.byReplyID[own], c)
 		s.env.Brokers.ConnectCoordinators()
+		c.Usage.SetClientID(id)
 	}
 	if s.idsByConn[c].clientID != id { // The client forwards the request of another client.
 		return id

@@ -387,6 +387,7 @@ func (s *Service) readOnce(p *pull, cursor *cursor, idle bool) (wire.Code, []byt
 	}
 	s.env.Core.Delivered.Add(int64(count))
 	p.request.Caller.Received(len(body))
+	p.request.Counter.Received(count, len(body))
 	return c, body, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // Env is what the requests of all connections work with. Its exported fields never change.
@@ -54,6 +55,8 @@ type Conn struct {
 	Authenticator *access.Authenticator
 	// ClientAddr is the client's address for the audit log. Unlike RemoteAddr, the client cannot choose it.
 	ClientAddr netip.AddrPort
+	// Usage counts the connection's requests.
+	Usage *usage.Conn
 	// Owner leads the server from a request to the state that its subjects keep for the connection.
 	Owner any
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // LogFailure logs an error that concerns no particular client, unless it is nil.
@@ -40,6 +41,7 @@ func (e *Env) logFailure(what, client string, err error) {
 func (r *Request) RecordEarlyRefusal(code wire.Code) {
 	e, outcome := r.Conn.Env, core.Outcome{Method: r.Type.Name, Code: code.String()}
 	e.Core.Measure(context.Background(), outcome, 0)
+	r.Conn.Usage.LastCounter().Refused(usage.FailedSend)
 	e.logThrottled(outcome, r.Conn.RemoteAddrText, r.Refusal, logLevelOf(r.Refusal))
 }
 

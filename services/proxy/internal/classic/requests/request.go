@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 // Request is a frame from a client. Its methods that read a field record the first error in Err.
@@ -25,7 +27,8 @@ type Request struct {
 	Ticket interface{ End() }
 
 	Caller           access.Caller
-	AuditedResources []string // the resources that the audit log names for a change
+	Counter          *usage.Counter // of the caller; Authorize sets both
+	AuditedResources []string       // the resources that the audit log names for a change
 
 	accessDenied  bool
 	reservedBytes int // what ReserveMemory has taken from the memory budget
@@ -54,12 +57,23 @@ func (r *Request) Conclude(a wire.Answer, err error) wire.Answer {
 	default:
 		a = r.Type.errorAnswer(r, err)
 	}
+	r.countRefusal(a, err)
 	e, outcome := r.Conn.Env, core.Outcome{Method: r.Type.Name, Code: a.Code.String()}
 	e.Core.Measure(context.Background(), outcome, time.Since(r.StartedAt))
 	if err != nil && !e.Transport.IsStopping() && !errors.Is(err, wire.ErrNotLogged) {
 		e.logThrottled(outcome, r.Conn.RemoteAddrText, err, logLevelOf(err))
 	}
 	return a
+}
+
+// countRefusal adds a denied request, or a send that is not confirmed, to its client's usage.
+func (r *Request) countRefusal(a wire.Answer, err error) {
+	switch {
+	case r.accessDenied:
+		r.Counter.Refused(usage.Denied)
+	case wire.IsSend(r.Code) && (err != nil || a.Code != wire.Success):
+		cmp.Or(r.Counter, r.Conn.Usage.LastCounter()).Refused(usage.RefusalOf(err))
+	}
 }
 
 // QueueAnswer queues the answer, if the client gets one, and reports whether the caller must start the write.

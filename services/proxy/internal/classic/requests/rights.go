@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
@@ -84,6 +85,9 @@ func (r *Request) Authorize() error {
 		return r.Refusal
 	}
 	r.Caller = r.Conn.Authenticator.ClassicCaller(r.Type.Name, r.Command, r.Body)
+	r.Counter = r.Conn.Usage.CounterFor("", r.Caller, func() (language, version string) {
+		return r.Language.String(), remoting.VersionName(r.Version)
+	})
 	return r.authorize(r.Type.Right.Check)
 }
 

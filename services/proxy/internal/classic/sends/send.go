@@ -176,6 +176,13 @@ func (x *pendingSend) parseSend() error {
 	return r.authorizeLightQueues(x.messages)
 }
 
+func (x *pendingSend) bodyBytes() (n int) {
+	for i := range x.messages {
+		n += len(x.messages[i].Body)
+	}
+	return n
+}
+
 // isConsumerRetry reports whether the send is the retry of a consumer whose send back has failed.
 func (x *pendingSend) isConsumerRetry() bool {
 	return len(x.messages) == 1 && wire.IsRetryTopic(x.messages[0].Topic)

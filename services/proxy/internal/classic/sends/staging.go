@@ -212,6 +212,9 @@ func (x *pendingSend) finish(err error) (mustWrite bool) {
 	if (err != nil || a.Code != wire.Success) && !r.OneWay() {
 		c.service.sendDeadlines.recordFailure(r, r.clientFirstTryAt)
 	}
+	if err == nil && a.Code == wire.Success {
+		r.Counter.Sent(len(x.messages), x.bodyBytes())
+	}
 	x.endSpan(a, err)
 	a = r.Conclude(a, err)
 	defer r.Finish()

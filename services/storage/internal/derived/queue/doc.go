@@ -25,6 +25,8 @@
 //
 // The queues of a deleted topic are packed into one shared file (Tidy). They keep their units and offsets.
 //
+// Each queue also knows the bytes of its messages (TopicSizes), without a read in the usual case.
+//
 // The queues of lite topics are in the table of package lite, and follow the same calls.
 //
 // Package queuefile handles files and descriptors, and package summary the summary's text.

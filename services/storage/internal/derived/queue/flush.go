@@ -40,6 +40,7 @@ func (s *Set) Run(ctx context.Context) error {
 	defer retry.Stop()
 	full := false
 	var last flushPace
+	sizesSavedAt := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -49,6 +50,9 @@ func (s *Set) Run(ctx context.Context) error {
 				continue
 			}
 		case <-t.C:
+			if err := s.tendSizes(ctx, &sizesSavedAt); err != nil { // The flush then covers the saved sizes.
+				return err
+			}
 			if s.postpones(&last) {
 				continue
 			}
@@ -209,6 +213,9 @@ func (s *Set) Close() error {
 	err := s.flush()
 	if errors.Is(err, ErrClosed) {
 		return nil
+	}
+	if err == nil {
+		err = s.saveSizes()
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()

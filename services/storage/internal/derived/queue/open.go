@@ -46,6 +46,7 @@ func Open(fsys vfs.FS, root string, o Options) (*Set, error) {
 			q.setRecreated(e.Min)
 		}
 	}
+	s.loadSizes()
 	s.o.Log.Debug("consume queues opened", slog.Int("queues", len(s.all())), slog.Bool("summary", u != nil),
 		slog.Int64("dispatched", s.dispatched), slog.Int64("resume", s.resume), slog.Int64("file_size", s.fileSize))
 	return s, nil

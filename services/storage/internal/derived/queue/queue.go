@@ -30,6 +30,7 @@ type Queue struct {
 	zeroAfterEnd  bool   // Open found only zeros after the end, and nothing was written since
 	foreign       bool   // another program made it; min and max are its next queue offset
 	files         queuefile.FileList
+	gatheredBytes int64 // of the messages [max, next)
 
 	deletedAt int64 // max at the last Tidy if the topic was deleted then; else None
 
@@ -43,6 +44,7 @@ type Queue struct {
 	recreated   int64  // see RecreatedAtLogOffset
 	truncations int
 	grown       *watermark.Mark // is at max
+	parts       parts           // readers change it too, when they count
 }
 
 // Topic returns the topic's name.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
 // Repair writes u at its queue offset unless it is there, and reports whether it did. It replaces another unit unless
@@ -48,6 +49,7 @@ func (s *Set) Repair(topic []byte, queueID int32, queueOffset int64, u Unit, kee
 	}
 	q.mu.Lock()
 	q.front = None
+	q.parts.remove(func(p summary.Part) bool { return p.From <= queueOffset && queueOffset < p.To })
 	q.min = min(q.min, queueOffset) // what lies between is blank, or was there
 	q.mu.Unlock()
 	s.notifyWatchers(q)

@@ -97,8 +97,9 @@ type Set struct {
 	packedFile *queuefile.PackedFile // belongs to Tidy
 	tidyFailed bool                  // the last Tidy has failed
 
-	flushing sync.Mutex // held by Flush, Truncate, Settle and Close, also across fsync; guards saved
-	saved    int64      // dispatched of the summary on disk
+	flushing   sync.Mutex // held by Flush, Truncate, Settle and Close, also across fsync; guards the next two
+	saved      int64      // dispatched of the summary on disk
+	savedSizes uint64     // digest of the sizes on disk
 
 	writing         sync.Mutex // guards what follows and the writer's side of every queue
 	err             error      // not nil: closed or failed

@@ -3,6 +3,7 @@ package queue
 import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
 // All methods in this file belong to the writer: set.writing is held.
@@ -21,6 +22,7 @@ func (q *Queue) put(u Unit) error {
 	q.next++
 	if !u.Blank() {
 		q.lastEnd = u.End()
+		q.gatheredBytes += int64(u.Size)
 	}
 	if len(q.chunk)+UnitSize > cap(q.chunk) {
 		return q.makeRoom()
@@ -75,10 +77,13 @@ func (q *Queue) markDirty(at int64) {
 // publish makes what was gathered visible.
 func (q *Queue) publish() {
 	q.mu.Lock()
+	if q.next > q.max && !IsLight(q.topic) {
+		q.parts.add(summary.Part{From: q.max, To: q.next, Bytes: q.gatheredBytes, LogEnd: q.lastEnd})
+	}
 	q.max, q.tail, q.visibleEnd = q.next, q.chunk, q.lastEnd
 	grown := q.grown
 	q.mu.Unlock()
-	q.gathered, q.foreign = false, false
+	q.gathered, q.gatheredBytes, q.foreign = false, 0, false
 	grown.Advance(q.next)
 }
 
@@ -94,7 +99,7 @@ func (q *Queue) discard() {
 	keep := max(q.max-q.chunkAt(), 0)
 	q.chunk = q.chunk[:keep*UnitSize]
 	q.next, q.lastEnd = q.max, q.visibleEnd
-	q.gathered = false
+	q.gathered, q.gatheredBytes = false, 0
 }
 
 // begin makes the queue start at a queue offset: the first that the log has of it. Files are kept where they lead up to
@@ -123,6 +128,8 @@ func (q *Queue) publishBounds(lo, hi int64, known bool) {
 	old := q.grown
 	q.known, q.min, q.max = known, lo, hi
 	q.truncations++
+	q.parts.remove(func(p summary.Part) bool { return p.To > hi || p.To <= lo })
+	q.gatheredBytes = 0
 	q.front = None
 	q.grown = watermark.New(hi)
 	q.mu.Unlock()
