@@ -20,9 +20,14 @@ telemetry:
   # The fraction of new traces that the process records, from 0 to 1. Rare events, such as
   # elections, are recorded at any ratio.
   sampleRatio: 1.0
-  # The most traces that the process begins each second by its sample ratio. Rare events, and traces
-  # that a caller has sampled or requested, do not count. 0 means no limit; 100 suits production.
+  # The most traces that the process begins each second by its sample ratio, and for slow or failed
+  # sends, which come first. Rare events, and traces that a caller has sampled or requested, do not
+  # count. 100 suits production. With 0, only the traces of slow and failed sends are limited, to
+  # 100.
   maxTracesPerSecond: 0
+  # A send that takes this long in a proxy or a storage has a trace at any sample ratio, as a failed
+  # send has. With 0, no send counts as slow.
+  slowSend: 100ms
   # The lowest level of the lines that the process logs: debug, info, warn or error.
   logLevel: info
   # The format of the lines that the process logs: text or json.

@@ -57,7 +57,8 @@ type Common struct {
 func Defaults(debugListen string) Common {
 	return Common{
 		Telemetry: telemetry.Config{
-			Exporter: telemetry.None, SampleRatio: 1, LogLevel: telemetry.Info, LogFormat: telemetry.Text,
+			Exporter: telemetry.None, SampleRatio: 1, SlowSend: 100 * time.Millisecond,
+			LogLevel: telemetry.Info, LogFormat: telemetry.Text,
 			DebugListen: debugListen, ShutdownTimeout: 2 * time.Second,
 		},
 		ShutdownTimeout: DefaultShutdownTimeout,

@@ -46,8 +46,10 @@ type Config struct {
 	Protocol string `yaml:"protocol"`
 	// SampleRatio is the part of the traces that begin here that is recorded, 0 to 1; the sampling of a caller is followed.
 	SampleRatio float64 `yaml:"sampleRatio"`
-	// MaxTracesPerSecond bounds the traces that SampleRatio chooses; 0: no bound.
+	// MaxTracesPerSecond bounds the traces that SampleRatio chooses, and those of slow and failed sends.
 	MaxTracesPerSecond int `yaml:"maxTracesPerSecond"`
+	// SlowSend is the duration from which a send has a trace at any ratio. With 0, no send counts as slow.
+	SlowSend time.Duration `yaml:"slowSend"`
 	// LogLevel is info, debug, warn or error.
 	LogLevel string `yaml:"logLevel"`
 	// LogFormat is text or json.
@@ -86,8 +88,11 @@ var Docs = map[string]string{
 		"OTEL_EXPORTER_OTLP_PROTOCOL decides. The default is grpc, unless the endpoint ends in /v1/traces.",
 	"sampleRatio": "The fraction of new traces that the process records, from 0 to 1. Rare events, such as " +
 		"elections, are recorded at any ratio.",
-	"maxTracesPerSecond": "The most traces that the process begins each second by its sample ratio. Rare events, and " +
-		"traces that a caller has sampled or requested, do not count. 0 means no limit; 100 suits production.",
+	"maxTracesPerSecond": "The most traces that the process begins each second by its sample ratio, and for slow " +
+		"or failed sends, which come first. Rare events, and traces that a caller has sampled or requested, do not " +
+		"count. 100 suits production. With 0, only the traces of slow and failed sends are limited, to 100.",
+	"slowSend": "A send that takes this long in a proxy or a storage has a trace at any sample ratio, as a failed " +
+		"send has. With 0, no send counts as slow.",
 	"logLevel":  "The lowest level of the lines that the process logs: debug, info, warn or error.",
 	"logFormat": "The format of the lines that the process logs: text or json.",
 	"debugListen": "The address of the debug port, which has no login. It serves health checks to everyone, " +
@@ -125,6 +130,8 @@ func (c *Config) Validate() error {
 		return errdefs.Invalid(prefix+"sampleRatio", "%v is not between 0 and 1", c.SampleRatio)
 	case c.MaxTracesPerSecond < 0:
 		return errdefs.Invalid(prefix+"maxTracesPerSecond", "%d is negative", c.MaxTracesPerSecond)
+	case c.SlowSend < 0:
+		return errdefs.Invalid(prefix+"slowSend", "%v is negative", c.SlowSend)
 	case c.ShutdownTimeout < 0:
 		return errdefs.Invalid(prefix+"shutdownTimeout", "%v is negative", c.ShutdownTimeout)
 	}

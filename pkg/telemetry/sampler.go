@@ -33,7 +33,9 @@ func (c *Config) samplers() (sampling.Rules, sdktrace.Sampler) {
 	case kind == "traceidratio":
 		ratio, _ = environmentRatio()
 	}
-	rules := sampling.Rules{Ratio: ratio, PerSecond: c.MaxTracesPerSecond, NoEvents: kind == "always_off" && ratio == 0}
+	rules := sampling.Rules{
+		Ratio: ratio, PerSecond: c.MaxTracesPerSecond, SlowSend: c.SlowSend, NoEvents: kind == "always_off" && ratio == 0,
+	}
 	return rules, sdktrace.ParentBased(eventMarker{sdktrace.AlwaysSample()})
 }
 

@@ -99,6 +99,32 @@ func TestTheServicesOfAProcessShareTheBoundOnTraces(t *testing.T) {
 	})
 }
 
+func TestSlowAndFailedSendsAreTracedBesideABusyRatio(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tel := open(t, telemetry.Config{
+			Exporter: telemetry.Stdout, SampleRatio: 1, MaxTracesPerSecond: 10, SlowSend: time.Second, SpanWriter: io.Discard,
+		})
+		tracer := tel.TracerProvider.Tracer("")
+		isTraced := func(took time.Duration, failed bool) bool {
+			_, span := tracing.StartLate(tracer, "send", time.Now().Add(-took), failed)
+			return span != nil && span.IsRecording()
+		}
+		spans(tel, 100)
+		if allocations := testing.AllocsPerRun(10, func() { isTraced(0, false) }); allocations > 0 || isTraced(0, false) {
+			t.Errorf("a quick send has a trace, or %v allocations", allocations)
+		}
+		if !isTraced(time.Second, false) || !isTraced(0, true) {
+			t.Error("the ratio has crowded a slow or failed send out")
+		}
+		if isTraced(time.Second, true) {
+			t.Error("late traces exceed the bound")
+		}
+		if err := tel.Shutdown(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // heldWriter writes nothing until it is released.
 type heldWriter struct {
 	io.Writer

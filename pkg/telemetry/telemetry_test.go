@@ -423,6 +423,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"telemetry.logFormat":          {LogFormat: "xml"},
 		"telemetry.sampleRatio":        {SampleRatio: 2},
 		"telemetry.maxTracesPerSecond": {MaxTracesPerSecond: -1},
+		"telemetry.slowSend":           {SlowSend: -1},
 		"telemetry.debugListen":        {DebugListen: "here"},
 		"telemetry.shutdownTimeout":    {ShutdownTimeout: -1},
 	} {

@@ -37,14 +37,14 @@ type group struct {
 	member *light.Member
 }
 
-func start(t *testing.T, bin string, form cluster.Form) *group {
+func start(t *testing.T, bin string, form cluster.Form, keys ...string) *group {
 	g := &group{t: t, spans: &spantest.Recorder{}}
 	collector, stop, err := g.spans.Listen(t.Context(), "127.0.0.1:0")
 	testkit.Must(t, err)
 	t.Cleanup(stop)
 	l := cluster.NewLauncher(bin, t.TempDir())
 	t.Cleanup(func() { _ = l.Close() })
-	l.Form, l.Common = form, []string{"telemetry.tracesExporter=otlp", "telemetry.endpoint=" + collector}
+	l.Form, l.Common = form, append(keys, "telemetry.tracesExporter=otlp", "telemetry.endpoint="+collector)
 	const patient = "classic.sendMsgTimeout=1m" // Classic sends outlast an election.
 	if form == cluster.Broker {
 		l.Common = append(l.Common, "proxy."+patient)
@@ -55,13 +55,15 @@ func start(t *testing.T, bin string, form cluster.Form) *group {
 		n.Set(cluster.Proxy, patient)
 	}
 	testkit.Must(t, g.AddTopic(t.Context(), "orders", "NORMAL"))
-	g.connect()
+	g.connect(g.slave())
 	return g
 }
 
-// connect lets the clients use the proxy of a slave's node.
-func (g *group) connect() {
-	g.proxy = g.Nodes[(g.master().ID+1)%3]
+func (g *group) slave() *cluster.Node { return g.Nodes[(g.master().ID+1)%3] }
+
+// connect lets the clients use the proxy of a node.
+func (g *group) connect(n *cluster.Node) {
+	g.proxy = n
 	testkit.Must(g.t, g.AddProxy(g.t.Context(), g.proxy))
 	conn, err := g.Dial(g.proxy.ProxyAddr)
 	testkit.Must(g.t, err)
@@ -220,6 +222,6 @@ func (g *group) checkHandOver() {
 		        begin epoch
 		        config sync takeover`)
 	testkit.Must(g.t, g.Heal())
-	g.connect()
+	g.connect(g.slave())
 	g.send()
 }

@@ -2,6 +2,7 @@ package sampling
 
 import (
 	"context"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
@@ -48,11 +49,16 @@ func (t tracer) Start(ctx context.Context, name string, o ...trace.SpanStartOpti
 	return ctx, trace.SpanFromContext(ctx)
 }
 
+// AllowLate implements tracing.LateTracer.
+func (t tracer) AllowLate(took time.Duration, failed bool) bool {
+	return t.sampler.allowLate(took, failed)
+}
+
 // begins reports whether a span without a parent is recorded.
 func (t tracer) begins(ctx context.Context, name string, attributes []attribute.KeyValue) bool {
 	for _, a := range attributes {
 		switch a.Key {
-		case tracing.RequestedKey:
+		case tracing.RequestedKey, tracing.LateKey:
 			return true
 		case tracing.EventKey:
 			return t.sampler.allowEvent(name)

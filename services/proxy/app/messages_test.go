@@ -271,8 +271,10 @@ func TestOneTraceFromSendToAcknowledgement(t *testing.T) {
 				return strings.Contains(span, "/SendMessage") && strings.Contains(span, m.GetSystemProperties().GetMessageId())
 			})
 		}))
-		if source == "proxy" {
-			parent = got.GetUserProperties()["traceparent"]
+		if delivered := got.GetUserProperties()["traceparent"]; source == "proxy" {
+			parent = delivered
+		} else if source == "property" && delivered != parent {
+			t.Errorf("the application's traceparent %s has become %s", parent, delivered)
 		}
 		for _, name := range []string{
 			"apache.rocketmq.v2.MessagingService/SendMessage", "slave append", "deliver " + r.name.Name, "ack " + r.name.Name,

@@ -434,7 +434,7 @@ func (a *app) registerServices(lanes *lane.Server) error {
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Epoch }
 	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
 	messages.Deletions = rpc.Deletions{AwaitRemoval: a.topics.AwaitRemoval, Record: a.store.RecordDeletion}
-	messages.Delivery = a.delivery
+	messages.Delivery, messages.Tracer = a.delivery, a.env.TracerProvider.Tracer(scope+"rpc")
 	storagev1.RegisterMessageServiceServer(a.server, messages)
 	sends := rpc.NewSends(messages, a.server, rpc.SendOptions{
 		MaxRequest: a.maxMessage(), Tracer: a.env.TracerProvider, Log: a.env.Logger, AutoFailover: a.cfg.HA.Failover,

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -122,6 +123,42 @@ func TestATraceTellsASlowLinkFromASlowDisk(t *testing.T) {
 	})
 	slowIn("flush")
 	disk.SetHook(nil)
+}
+
+func TestASlowPutHasALateTraceThatNamesTheSlowSlave(t *testing.T) {
+	t.Parallel()
+	const delay = 500 * time.Millisecond
+	spans, disks := &spantest.Recorder{}, [3]*memfs.FS{memfs.New(), memfs.New(), memfs.New()}
+	g := group(t, syncMaster, 2, tracedBy(spans), func(c *Config) { c.FlushDiskType, c.HA.Required = syncFlush, 2 })
+	for i, disk := range disks {
+		g[i].fs = disk
+	}
+	startInSync(g)
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{g[0].cfg.Listen}})
+	testkit.Must(t, err)
+	defer c.Close()
+	putBeside := func(slow *memfs.FS, step, attributes string) {
+		t.Helper()
+		slow.SetHook(func(op memfs.Op) memfs.Action {
+			if op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog") {
+				backoff.Sleep(t.Context(), delay)
+			}
+			return memfs.Proceed
+		})
+		defer slow.SetHook(nil)
+		result, err := c.Producer(client.ProducerOptions{}).Put(t.Context(), &client.Message{Topic: "T", Body: []byte("x")})
+		testkit.Must(t, err)
+		late := spans.Await(t, "the late trace", func(all spantest.Spans) bool {
+			return slices.ContainsFunc(all, func(s spantest.Span) bool {
+				return s.Attributes["messaging.message.id"] == result.GetMessageId() && s.Attributes["tandem.trace.late"] == "slow"
+			})
+		}).Where(func(s spantest.Span) bool { return s.Name == step && s.Duration() > delay/2 })
+		if len(late) == 0 || late[len(late)-1].Attributes["tandem.slaves.awaited"] != attributes {
+			t.Errorf("the delay is not in %q:\n%s", step, spans.Spans().Tree(spantest.Span.Details))
+		}
+	}
+	putBeside(disks[2], "wait for slaves", "[2]")
+	putBeside(disks[0], "wait for flush", "")
 }
 
 func TestASlowWriteOfTheMasterHasItsSpan(t *testing.T) {

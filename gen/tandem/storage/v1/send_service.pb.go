@@ -83,8 +83,10 @@ type SendGroupsResponse struct {
 	ContinuesOnLane bool `protobuf:"varint,5,opt,name=continues_on_lane,json=continuesOnLane,proto3" json:"continues_on_lane,omitempty"`
 	// It is set in the first response, because version 0.9.0 reads it.
 	KnowsUnrefusable bool `protobuf:"varint,6,opt,name=knows_unrefusable,json=knowsUnrefusable,proto3" json:"knows_unrefusable,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Where these sends have spent their time. It is absent if they were quick.
+	Timing        *SendTiming `protobuf:"bytes,7,opt,name=timing,proto3" json:"timing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SendGroupsResponse) Reset() {
@@ -159,13 +161,102 @@ func (x *SendGroupsResponse) GetKnowsUnrefusable() bool {
 	return false
 }
 
+func (x *SendGroupsResponse) GetTiming() *SendTiming {
+	if x != nil {
+		return x.Timing
+	}
+	return nil
+}
+
+// SendTiming has the durations of a send's stages at the master, in microseconds. A stage that it has not had is 0.
+type SendTiming struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The wait before the write, as for room in the log or for a new topic.
+	QueueMicros int64 `protobuf:"varint,1,opt,name=queue_micros,json=queueMicros,proto3" json:"queue_micros,omitempty"`
+	// The write to the log.
+	WriteMicros int64 `protobuf:"varint,2,opt,name=write_micros,json=writeMicros,proto3" json:"write_micros,omitempty"`
+	// The wait for the master's flush.
+	FlushMicros int64 `protobuf:"varint,3,opt,name=flush_micros,json=flushMicros,proto3" json:"flush_micros,omitempty"`
+	// The further wait for slaves.
+	SlavesMicros int64 `protobuf:"varint,4,opt,name=slaves_micros,json=slavesMicros,proto3" json:"slaves_micros,omitempty"`
+	// The ids of the slaves that were still missing late in that wait.
+	AwaitedSlaves []string `protobuf:"bytes,5,rep,name=awaited_slaves,json=awaitedSlaves,proto3" json:"awaited_slaves,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SendTiming) Reset() {
+	*x = SendTiming{}
+	mi := &file_tandem_storage_v1_send_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SendTiming) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SendTiming) ProtoMessage() {}
+
+func (x *SendTiming) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_send_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SendTiming.ProtoReflect.Descriptor instead.
+func (*SendTiming) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_send_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SendTiming) GetQueueMicros() int64 {
+	if x != nil {
+		return x.QueueMicros
+	}
+	return 0
+}
+
+func (x *SendTiming) GetWriteMicros() int64 {
+	if x != nil {
+		return x.WriteMicros
+	}
+	return 0
+}
+
+func (x *SendTiming) GetFlushMicros() int64 {
+	if x != nil {
+		return x.FlushMicros
+	}
+	return 0
+}
+
+func (x *SendTiming) GetSlavesMicros() int64 {
+	if x != nil {
+		return x.SlavesMicros
+	}
+	return 0
+}
+
+func (x *SendTiming) GetAwaitedSlaves() []string {
+	if x != nil {
+		return x.AwaitedSlaves
+	}
+	return nil
+}
+
 var File_tandem_storage_v1_send_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_send_service_proto_rawDesc = "" +
 	"\n" +
 	"$tandem/storage/v1/send_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\")\n" +
 	"\x11SendGroupsRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\fR\x05group\"\xec\x01\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\"\xa3\x02\n" +
 	"\x12SendGroupsResponse\x12\x1a\n" +
 	"\boutcomes\x18\x01 \x01(\fR\boutcomes\x12&\n" +
 	"\x0fmax_group_bytes\x18\x02 \x01(\x03R\rmaxGroupBytes\x12\x18\n" +
@@ -173,7 +264,15 @@ const file_tandem_storage_v1_send_service_proto_rawDesc = "" +
 	"\vlane_ticket\x18\x04 \x01(\fR\n" +
 	"laneTicket\x12*\n" +
 	"\x11continues_on_lane\x18\x05 \x01(\bR\x0fcontinuesOnLane\x12+\n" +
-	"\x11knows_unrefusable\x18\x06 \x01(\bR\x10knowsUnrefusable2v\n" +
+	"\x11knows_unrefusable\x18\x06 \x01(\bR\x10knowsUnrefusable\x125\n" +
+	"\x06timing\x18\a \x01(\v2\x1d.tandem.storage.v1.SendTimingR\x06timing\"\xc1\x01\n" +
+	"\n" +
+	"SendTiming\x12!\n" +
+	"\fqueue_micros\x18\x01 \x01(\x03R\vqueueMicros\x12!\n" +
+	"\fwrite_micros\x18\x02 \x01(\x03R\vwriteMicros\x12!\n" +
+	"\fflush_micros\x18\x03 \x01(\x03R\vflushMicros\x12#\n" +
+	"\rslaves_micros\x18\x04 \x01(\x03R\fslavesMicros\x12%\n" +
+	"\x0eawaited_slaves\x18\x05 \x03(\tR\rawaitedSlaves2v\n" +
 	"\vSendService\x12g\n" +
 	"\n" +
 	"SendGroups\x12$.tandem.storage.v1.SendGroupsRequest\x1a%.tandem.storage.v1.SendGroupsResponse\"\b\x92\xf5\x18\x04node(\x010\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
@@ -190,19 +289,21 @@ func file_tandem_storage_v1_send_service_proto_rawDescGZIP() []byte {
 	return file_tandem_storage_v1_send_service_proto_rawDescData
 }
 
-var file_tandem_storage_v1_send_service_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_tandem_storage_v1_send_service_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_tandem_storage_v1_send_service_proto_goTypes = []any{
 	(*SendGroupsRequest)(nil),  // 0: tandem.storage.v1.SendGroupsRequest
 	(*SendGroupsResponse)(nil), // 1: tandem.storage.v1.SendGroupsResponse
+	(*SendTiming)(nil),         // 2: tandem.storage.v1.SendTiming
 }
 var file_tandem_storage_v1_send_service_proto_depIdxs = []int32{
-	0, // 0: tandem.storage.v1.SendService.SendGroups:input_type -> tandem.storage.v1.SendGroupsRequest
-	1, // 1: tandem.storage.v1.SendService.SendGroups:output_type -> tandem.storage.v1.SendGroupsResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	2, // 0: tandem.storage.v1.SendGroupsResponse.timing:type_name -> tandem.storage.v1.SendTiming
+	0, // 1: tandem.storage.v1.SendService.SendGroups:input_type -> tandem.storage.v1.SendGroupsRequest
+	1, // 2: tandem.storage.v1.SendService.SendGroups:output_type -> tandem.storage.v1.SendGroupsResponse
+	2, // [2:3] is the sub-list for method output_type
+	1, // [1:2] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_send_service_proto_init() }
@@ -216,7 +317,7 @@ func file_tandem_storage_v1_send_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_send_service_proto_rawDesc), len(file_tandem_storage_v1_send_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

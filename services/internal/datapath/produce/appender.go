@@ -173,6 +173,7 @@ func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 // EndFirstTry takes the outcome of a put's first try, and never waits. If the try is confirmed, the put has ended, and
 // the storage no longer reads its messages. Otherwise the caller must pass the put to Append.
 func (a *Appender) EndFirstTry(p *Put, t *Try) (results []*client.Result, confirmed bool) {
+	p.Trail.add(t)
 	if !t.isConfirmed() {
 		p.failedTry = t
 		return nil, false

@@ -161,7 +161,8 @@ func (l *storageLink) deliverOutcomes(outcomes []sendgroup.Outcome) {
 			continue
 		}
 		delete(l.sentTries, o.SendNumber)
-		if t.results, t.err = o.Results, o.Err; o.Err == nil && len(o.Results) != len(t.send.Messages) {
+		t.results, t.err, t.timing = o.Results, o.Err, o.Timing
+		if o.Err == nil && len(o.Results) != len(t.send.Messages) {
 			t.err = errWrongAnswer
 		}
 		ended, progress = append(ended, t), progress || t.isConfirmed()

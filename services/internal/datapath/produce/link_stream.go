@@ -114,6 +114,9 @@ func (l *storageLink) receiveOutcomes(stream sendGroupsStream) error {
 		if outcomes, err = sendgroup.DecodeOutcomes(outcomes[:0], resp.GetOutcomes()); err != nil {
 			return errWrongAnswer.Wrap(err)
 		}
+		for i := range outcomes {
+			outcomes[i].Timing = resp.GetTiming()
+		}
 		l.deliverOutcomes(outcomes)
 	}
 }

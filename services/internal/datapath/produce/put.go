@@ -34,6 +34,8 @@ type Put struct {
 	Sender admission.Sender
 	// Unrefusable says that the sender would not learn of a refusal for overload.
 	Unrefusable bool
+	// Trail gets the put's tries. It may be nil.
+	Trail *Trail
 	RetryState
 
 	failedTry *Try // It is a first try that has failed, until Append goes on from it.
@@ -86,11 +88,14 @@ func (p *Put) addMissingUniqueKeys() {
 	}
 }
 
-// injectTraceContext names the span of ctx in the messages, where slaves and consumers find it.
+// injectTraceContext names the span of ctx in the messages, where slaves and consumers find it. An application's own
+// traceparent stays, because its consumers may export to a backend that lacks Tandem's spans.
 func (p *Put) injectTraceContext(ctx context.Context) {
 	p.Messages = slices.Clone(p.Messages)
 	for i := range min(len(p.Messages), sendgroup.MaxMessages) {
-		if m := &p.Messages[i]; len(m.Properties) <= record.MaxTracedProperties {
+		m := &p.Messages[i]
+		_, hasOwn := record.FindProperty(m.Properties, record.PropertyTraceParent)
+		if !hasOwn && len(m.Properties) <= record.MaxTracedProperties {
 			props := sendgroup.DecodeProperties(m.Properties)
 			propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(props))
 			m.Properties = sendgroup.EncodeProperties(props)

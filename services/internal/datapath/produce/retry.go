@@ -116,6 +116,7 @@ func (r *putRetrier) try(ctx context.Context) (*Try, error) {
 	t.prepare(ctx, &r.put)
 	if len(l.enqueue([]*Try{t})) == 0 {
 		l.awaitTry(ctx, done)
+		r.put.Trail.add(t)
 	} else if t.err = l.closeReason(); t.err == nil {
 		t.err = errNotQueued
 	}

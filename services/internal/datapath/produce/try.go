@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/status"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
@@ -37,6 +38,7 @@ type Try struct {
 	wasSent     bool // It may have reached the storage.
 	answerLost  bool // Its link has ended without an answer to it.
 	results     []*client.Result
+	timing      *storagev1.SendTiming // It is nil unless the master has taken long.
 	err         error
 }
 

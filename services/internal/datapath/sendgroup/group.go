@@ -4,19 +4,9 @@ import (
 	"context"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/genproto/googleapis/rpc/code"
-	"google.golang.org/grpc/status"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/tracing"
 )
-
-// scope is the released name of the instrumentation scope, which does not follow the folder.
-const scope = "github.com/tandemlog/tandem/services/internal/sendgroup"
 
 // MaxMessages bounds the messages of a group, unless the group is a single batch.
 const MaxMessages = 4096
@@ -66,6 +56,8 @@ type Outcome struct {
 	// Results lack the store time, the offset message id and the trace id, which no proxy needs.
 	Results []*storagev1.PutResult
 	Err     error
+	// Timing is the same in all outcomes of one answer. It is nil if they were quick, and is not part of their encoding.
+	Timing *storagev1.SendTiming
 }
 
 // AppendSession takes the groups of one caller, in their order.
@@ -88,24 +80,4 @@ func NewResults(count int) []*storagev1.PutResult {
 		list[i] = &values[i]
 	}
 	return list
-}
-
-// StartSpan starts one side's span of a send. It is named after the released method that does the same, which is what
-// queries and dashboards look for.
-func (s *Send) StartSpan(
-	ctx context.Context, from trace.TracerProvider, side trace.SpanKind,
-) (context.Context, trace.Span) {
-	method := storagev1.MessageService_Put_FullMethodName[1:]
-	if s.IsBatch {
-		method = storagev1.MessageService_PutBatch_FullMethodName[1:]
-	}
-	return tracing.StartStep(ctx, from.Tracer(scope), method,
-		trace.WithSpanKind(side),
-		trace.WithAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", method)))
-}
-
-// EndSpan ends a span of StartSpan with the status code that the released method would have returned.
-func EndSpan(span trace.Span, err error) {
-	span.SetAttributes(attribute.Stringer("rpc.status_code", code.Code(status.Code(grpcx.ToStatus(err)))))
-	tracing.End(span, err)
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
@@ -13,8 +14,10 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/admission"
 	"github.com/tandemlog/tandem/services/proxy/internal/overload"
+	"github.com/tandemlog/tandem/services/proxy/internal/usage"
 )
 
 const (
@@ -37,6 +40,9 @@ var errBusy = status.Error(status.Code(grpcx.ToStatus(grpcx.ErrOverloaded)), grp
 // SendGate bounds the calls of SendMessage of a whole process. It refuses a call before that has a goroutine if too
 // many calls wait for the processor, and before its body is read if the sends under way hold their memory.
 type SendGate struct {
+	// Tracer makes the traces of refused sends. It may be nil, and is set before the first call.
+	Tracer trace.Tracer
+
 	guard  grpcx.Guard
 	limits *overload.Limits
 	// waiting counts the calls that need only the processor to reach their handler. A call whose body is still on its
@@ -67,8 +73,7 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	}
 	c := connectionOf(ctx)
 	if !g.hasMemory(c, 0) {
-		g.limits.Reach(overload.LimitSendMemory)
-		return ctx, c.refuseSend(errBusy)
+		return ctx, g.refuse(c, overload.LimitSendMemory)
 	}
 	if !g.waiting.IsBusy() {
 		return ctx, nil
@@ -80,7 +85,7 @@ func (g *SendGate) Tap(ctx context.Context, info *tap.Info) (context.Context, er
 	r := admission.Request{Sender: c, Work: 1, TimeLeft: min(timeLeft, maxCallsTime)}
 	if g.isTooLate(startBy, now) || g.waiting.Judge(r) == admission.Refuse {
 		g.waiting.Refused(1)
-		return ctx, c.refuseSend(g.refuseForProcessor(now))
+		return ctx, g.refuseForProcessor(c, now)
 	}
 	// A busy process may not run the call's goroutine for a long time, so the call counts from now on. gRPC may still
 	// drop it without a word, and then only its context ends.
@@ -119,9 +124,18 @@ func (g *SendGate) isTooLate(startBy, now time.Time) bool {
 	return !startBy.IsZero() && now.After(startBy) && g.isRefusing(now)
 }
 
-func (g *SendGate) refuseForProcessor(now time.Time) error {
+func (g *SendGate) refuseForProcessor(c *connection, now time.Time) error {
 	g.refusedAt.Store(now.UnixNano())
-	g.limits.Reach(overload.LimitProcessor)
+	return g.refuse(c, overload.LimitProcessor)
+}
+
+// refuse counts and traces the refusal of a call whose message is unread.
+func (g *SendGate) refuse(c *connection, limit overload.Limit) error {
+	c.usage.Load().LastCounter().Refused(usage.FailedSend)
+	g.limits.Reach(limit)
+	if _, span := tracing.StartLate(g.Tracer, sendSpan, time.Now(), true); span != nil {
+		tracing.End(span, grpcx.ErrOverloaded)
+	}
 	return errBusy
 }
 
@@ -214,8 +228,7 @@ func (c *sendCall) read(ctx context.Context, decode func(any) error, req any) er
 		size = g.maxRequest
 	}
 	if !c.reserve(ctx, size) {
-		g.limits.Reach(overload.LimitSendMemory)
-		return c.conn.refuseSend(errBusy)
+		return g.refuse(c.conn, overload.LimitSendMemory)
 	}
 	if err := decode(req); err != nil {
 		return err
@@ -256,7 +269,7 @@ func (c *sendCall) intercept(
 		switch {
 		case c.gate.isTooLate(c.startBy, time.Now()):
 			c.leaveQueue(admission.Late)
-			return nil, c.conn.refuseSend(c.gate.refuseForProcessor(time.Now()))
+			return nil, c.gate.refuseForProcessor(c.conn, time.Now())
 		case ctx.Err() != nil:
 			c.leaveQueue(admission.Late)
 		default:

@@ -123,7 +123,7 @@ func TestACallThatHasWaitedTooLongIsRefusedOnlyInAnOverload(t *testing.T) {
 				s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName)
 			}
 			if <-time.After(2 * time.Second); overloaded {
-				_ = s.gate.refuseForProcessor(time.Now())
+				_ = s.gate.refuseForProcessor(&connection{}, time.Now())
 			}
 			if s.calls.Wait(); (s.inTime.Load() < calls) != overloaded {
 				t.Errorf("overloaded: %v; %d of %d calls are stored", overloaded, s.inTime.Load(), calls)
@@ -226,7 +226,7 @@ func TestAnOverloadedProxyStoresNoCallThatHasWaitedInItsSocket(t *testing.T) {
 				s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName)
 			}
 			if s.gate.backlog = func(*grpcx.Connection) time.Duration { return c.backlog }; c.overloaded {
-				_ = s.gate.refuseForProcessor(time.Now())
+				_ = s.gate.refuseForProcessor(&connection{}, time.Now())
 			}
 			if got := s.call(t.Context(), v2.MessagingService_SendMessage_FullMethodName); got != c.want {
 				t.Errorf("%+v: the call gets %v", c, got)

@@ -91,12 +91,13 @@ func peerAddress(ctx context.Context) string {
 
 // call is the frame of every call but Telemetry: it checks the right, runs f, and measures, traces and logs the outcome.
 func (s *Server) call(ctx context.Context, method string, req any, f func(context.Context) error) *v2.Status {
-	return s.countedCall(ctx, method, req, func(ctx context.Context, _ *usage.Counter) error { return f(ctx) })
+	ctx, span := s.startCall(ctx, method)
+	return s.finishCall(ctx, span, method, req, func(ctx context.Context, _ *usage.Counter) error { return f(ctx) })
 }
 
-// countedCall is call for a handler that adds to its client's usage.
-func (s *Server) countedCall(
-	ctx context.Context, method string, req any, f func(context.Context, *usage.Counter) error,
+// finishCall is call after startCall, for a handler that adds to its client's usage. It ends the span.
+func (s *Server) finishCall(
+	ctx context.Context, span trace.Span, method string, req any, f func(context.Context, *usage.Counter) error,
 ) *v2.Status {
 	start := time.Now()
 	if deadline, ok := ctx.Deadline(); ok {
@@ -104,7 +105,6 @@ func (s *Server) countedCall(
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(answerTime, deadline.Sub(start)/10)))
 		defer cancel()
 	}
-	ctx, span := s.startCall(ctx, method)
 	ctx, who := s.identify(ctx, method)
 	id := clientID(ctx)
 	counter, err := counterFor(ctx, id, who), s.authorize(who, method, req)

@@ -3,6 +3,7 @@ package grpcv2
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	otelcodes "go.opentelemetry.io/otel/codes"
@@ -10,10 +11,13 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
+
+var sendSpan = v2.MessagingService_SendMessage_FullMethodName[1:]
 
 // startCall starts the span of a call, below the header traceparent or else the parent in ctx. Without either, only a
 // send begins a trace: polls and heartbeats would outnumber the messages. The span is nil where there is none.
@@ -22,7 +26,7 @@ func (s *Server) startCall(ctx context.Context, method string) (context.Context,
 		return ctx, nil
 	}
 	ctx = tracing.WithParent(ctx, header(ctx, propTraceParent))
-	name := v2.MessagingService_SendMessage_FullMethodName[1:]
+	name := sendSpan
 	if method != "SendMessage" {
 		if !tracing.Recorded(ctx) {
 			return tracing.Untraced(ctx), nil
@@ -33,9 +37,28 @@ func (s *Server) startCall(ctx context.Context, method string) (context.Context,
 	if !span.IsRecording() {
 		return ctx, nil
 	}
+	describeCall(ctx, span, name)
+	return ctx, span
+}
+
+func describeCall(ctx context.Context, span trace.Span, name string) {
 	span.SetAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", name),
 		attribute.String("messaging.client.id", clientID(ctx)))
-	return ctx, span
+}
+
+// traceLate makes the trace of an answered send that was not sampled, if it was slow or has failed.
+func (s *Server) traceLate(
+	call context.Context, began time.Time, trail *produce.Trail, messages []*v2.Message, resp *v2.SendMessageResponse,
+) {
+	ctx, span := tracing.StartLate(s.o.Tracer, sendSpan, began, failed(resp.GetStatus()))
+	if span == nil {
+		return
+	}
+	tracing.LinkToCaller(call, span)
+	describeCall(call, span, sendSpan)
+	describeSend(span, messages)
+	trail.Trace(ctx, s.o.Tracer, began)
+	endSpan(span, resp.GetStatus())
 }
 
 // startStep starts a span in the trace of a message, linked to the call; nil unless that trace is recorded.
@@ -66,8 +89,9 @@ func (s *Server) startStep(ctx context.Context, traceParent, step string, sub co
 
 // describeSend adds OpenTelemetry's attributes of messaging to the span of a send. Only the span of the put has the
 // operation type, so that a query counts each send once.
-func describeSend(span trace.Span, first *v2.Message) {
-	if span.IsRecording() {
+func describeSend(span trace.Span, messages []*v2.Message) {
+	if len(messages) > 0 {
+		first := messages[0]
 		span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
 			attribute.String("messaging.operation.name", "send"),
 			attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", first.GetTopic().GetName())),

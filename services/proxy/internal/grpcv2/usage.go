@@ -32,9 +32,3 @@ func countSend(counter *usage.Counter, messages []*v2.Message, entries []*v2.Sen
 		counter.Refused(usage.RefusalOf(err))
 	}
 }
-
-// refuseSend counts a send that is refused before its caller is known, and returns its error.
-func (c *connection) refuseSend(err error) error {
-	c.usage.Load().LastCounter().Refused(usage.FailedSend)
-	return err
-}

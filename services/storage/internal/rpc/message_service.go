@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -86,6 +87,8 @@ type MessageServer struct {
 		FateOf(ctx context.Context, v *record.View) (delivery.Fate, error)
 		DueOf(v *record.View) int64
 	}
+	// Tracer makes the traces of slow and failed puts. It may be nil.
+	Tracer trace.Tracer
 
 	store      Store
 	dispatched func() *watermark.Mark
@@ -106,7 +109,10 @@ func NewMessageServer(s Store, dispatched func() *watermark.Mark, maxReply int) 
 }
 
 // Put implements MessageService.
-func (s *MessageServer) Put(ctx context.Context, req *storagev1.PutRequest) (*storagev1.PutResponse, error) {
+func (s *MessageServer) Put(ctx context.Context, req *storagev1.PutRequest) (_ *storagev1.PutResponse, err error) {
+	var p store.Pending
+	began := time.Now()
+	defer func() { s.traceLate(ctx, storagev1.MessageService_Put_FullMethodName, began, &p, err) }()
 	w, err := waitOf(req.Acks, req.GetTimeout())
 	if err != nil {
 		return nil, err
@@ -121,8 +127,7 @@ func (s *MessageServer) Put(ctx context.Context, req *storagev1.PutRequest) (*st
 	if req.GetEarlyHeader() {
 		w.Early = earlyHeader{ctx}
 	}
-	p, err := s.store.Begin(ctx, &m, w)
-	if err != nil {
+	if p, err = s.store.Begin(ctx, &m, w); err != nil {
 		return nil, underField("message", err)
 	}
 	r, err := s.store.Finish(ctx, &p)

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -13,7 +14,10 @@ import (
 // PutBatch implements MessageService.
 func (s *MessageServer) PutBatch(
 	ctx context.Context, req *storagev1.PutBatchRequest,
-) (*storagev1.PutBatchResponse, error) {
+) (_ *storagev1.PutBatchResponse, err error) {
+	var p store.Pending
+	began := time.Now()
+	defer func() { s.traceLate(ctx, storagev1.MessageService_PutBatch_FullMethodName, began, &p, err) }()
 	w, err := waitOf(req.Acks, req.GetTimeout())
 	if err != nil {
 		return nil, err
@@ -31,8 +35,7 @@ func (s *MessageServer) PutBatch(
 	if req.GetEarlyHeader() {
 		w.Early = earlyHeader{ctx}
 	}
-	p, err := s.store.BeginBatch(ctx, ms, w)
-	if err == nil {
+	if p, err = s.store.BeginBatch(ctx, ms, w); err == nil {
 		_, err = s.store.Finish(ctx, &p)
 	}
 	if err != nil {

@@ -128,6 +128,7 @@ func (s *MessageServer) answer(ctx context.Context, ps []store.Pending) (*storag
 	for i := range ps {
 		r := ps[i].Result
 		if r.Status != postponed {
+			ps[i].Follow(&ps[max(i-1, 0)])
 			var err error
 			if r, err = s.store.Finish(waits[min(i, 1)], &ps[i]); err != nil {
 				return nil, err
@@ -140,6 +141,7 @@ func (s *MessageServer) answer(ctx context.Context, ps []store.Pending) (*storag
 		answer.Results[i] = &results[i]
 	}
 	linkTrace(ctx, false, answer.Results...)
+	s.traceStreamLate(ctx, ps)
 	return answer, nil
 }
 

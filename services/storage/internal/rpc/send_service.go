@@ -100,7 +100,7 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 		respond(&storagev1.SendGroupsResponse{Closing: true})
 	})()
 	session := s.newSession(ctx, func(outcomes []sendgroup.Outcome) {
-		respond(&storagev1.SendGroupsResponse{Outcomes: sendgroup.EncodeOutcomes(outcomes)})
+		respond(&storagev1.SendGroupsResponse{Outcomes: sendgroup.EncodeOutcomes(outcomes), Timing: outcomes[0].Timing})
 	})
 	reader := &groupReader{session: session}
 	for {

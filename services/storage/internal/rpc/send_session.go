@@ -166,8 +166,9 @@ func (s *sendSession) await(g *sendGroup) {
 	slices.SortStableFunc(g.waiting, func(a, b *activeSend) int { return a.Wait.Deadline.Compare(b.Wait.Deadline) })
 	from := 0
 	for i, send := range g.waiting {
-		if send.Pending.MayWait() { // The sends that have their outcome do not wait with this one.
+		if i > 0 && send.Pending.MayWait() { // The sends that have their outcome do not wait with this one.
 			s.reply(g.waiting[from:i])
+			send.Pending.Follow(&g.waiting[from].Pending)
 			from = i
 		}
 		s.conclude(send)
@@ -193,8 +194,10 @@ func (s *sendSession) reply(sends []*activeSend) {
 		return
 	}
 	outcomes, results := make([]sendgroup.Outcome, len(sends)), sendgroup.NewResults(count)
+	timing := sharedTiming(sends)
 	for i, send := range sends {
 		outcomes[i] = send.outcome(results[:send.count:send.count])
+		outcomes[i].Timing = timing
 		results = results[send.count:]
 	}
 	s.answer(outcomes)

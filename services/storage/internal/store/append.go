@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -145,9 +146,12 @@ func (g *putGroup) write() {
 	if len(g.admitted) == 0 {
 		return
 	}
+	writing := time.Now()
 	n, err := g.s.log.AppendGroup(g.batches)
+	written := time.Now()
 	for _, e := range g.admitted[:n] {
 		p, at := &e.Pending, e.batch.At
+		p.appendedAt, p.stages.Queue, p.stages.Write = written, writing.Sub(e.arrival()), written.Sub(writing)
 		p.Status, p.Offset, p.QueueOffset, p.StoreTimestamp = PutOK, at.Offset, at.QueueOffset, at.StoreTimestamp
 		p.Size, p.next, e.inProgress = int32(len(e.batch.Records[0])), at.Next, false
 		if e.needsDedup() {

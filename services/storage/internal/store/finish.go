@@ -1,8 +1,10 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -58,7 +60,11 @@ func (s *Store) wait(ctx context.Context, p *Pending) error {
 }
 
 func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
+	if p.flushed.Load() >= p.next {
+		return nil
+	}
 	err := p.flushed.WaitUntil(ctx, p.next, p.flushBy)
+	p.stages.Flush = time.Since(cmp.Or(p.appendedAt, p.began))
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
@@ -80,7 +86,7 @@ func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 		p.Err = s.adviseWitness(errTooFew).With("in_sync", n).With("required", p.acks)
 		return nil
 	}
-	return s.setAckStatus(ctx, p, p.acked.WaitUntil(ctx, p.next, p.deadline))
+	return s.setAckStatus(ctx, p, s.awaitSlaves(ctx, p))
 }
 
 // setAckStatus turns the result of the wait for slaves into the put's status.

@@ -100,7 +100,8 @@ type Pending struct {
 	// The marks of the epoch that took the message: another epoch's watermarks may pass next with other bytes.
 	flushed, acked *watermark.Mark // nil: not waited for
 	began          time.Time       // when the waits before the append were over
-	appendedAt     time.Time       // is set only in a recorded trace
+	appendedAt     time.Time       // is zero if nothing was written
+	stages         Stages          // lacks the last wait, see Stages
 	deadline       time.Time       // ends the wait for slaves
 	flushBy        time.Time       // ends the wait for the flush
 }

@@ -25,7 +25,6 @@ func (s *Store) traceAppend(e *entry, withSpan bool) {
 	}
 	trace.SpanFromContext(e.Context).AddEvent("appended",
 		trace.WithAttributes(offset, attribute.Int64("offset", e.batch.At.Offset)))
-	e.Pending.appendedAt = time.Now()
 }
 
 // WaitsTwice reports whether the put needs both the flush and slaves.
@@ -55,6 +54,9 @@ func (s *Store) waitTraced(ctx context.Context, p *Pending) error {
 		confirmed, behind := s.o.SlavesAt(p.next)
 		span.SetAttributes(attribute.StringSlice("tandem.slaves.confirmed", confirmed),
 			attribute.StringSlice("tandem.slaves.behind", behind))
+	}
+	if awaited := p.stages.AwaitedSlaves; awaited != nil {
+		span.SetAttributes(attribute.StringSlice("tandem.slaves.awaited", awaited))
 	}
 	if err == nil && p.Status == PutOK {
 		span.AddEvent("acked")

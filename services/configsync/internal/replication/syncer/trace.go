@@ -110,6 +110,9 @@ type tableTraceState struct {
 	hadTransfer       bool // A transfer of this session has ended.
 }
 
+// startTime is how long the nodes of a new group may need for their first copies.
+const startTime = 3 * time.Second
+
 // record makes the spans of a transfer that has just ended.
 func (t *transferTracer) record(ctx context.Context, m *transferStats, err error) {
 	if errors.Is(err, table.ErrGap) {
@@ -120,6 +123,9 @@ func (t *transferTracer) record(ctx context.Context, m *transferStats, err error
 	defer t.mu.Unlock()
 	kind := &t.byTable[m.Kind]
 	for _, c := range changeTraceFromProto(m.header.GetTrace()) {
+		if m.FromVersion.IsZero() && c.Age > startTime {
+			continue // A new node has not lagged behind that change, and would only stretch its trace.
+		}
 		if c.Version.Compare(m.FromVersion) > 0 && (err == nil || c.Version.Compare(kind.lastFailedVersion) > 0) {
 			t.tracer.RecordChange(ctx, m.Transfer, c)
 		}

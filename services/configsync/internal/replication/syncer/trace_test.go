@@ -45,6 +45,29 @@ func TestTimeOfSendingIsConvertedFromTheMastersClock(t *testing.T) {
 	}
 }
 
+func TestANewNodeAddsNoSpansToTheTracesOfOldChanges(t *testing.T) {
+	spans, now := &spantest.Recorder{}, time.Now()
+	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)
+	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+	changes := ChangeTraceToProto([]tabletrace.SampledChange{
+		{TraceParent: parent, Version: entry.Version{Counter: 1}, EntryKey: "old", Age: time.Minute},
+		{TraceParent: parent, Version: entry.Version{Counter: 2}, EntryKey: "new"},
+	}, now)
+	s.transferTracer.record(t.Context(), &transferStats{
+		Transfer: tabletrace.Transfer{Kind: entry.Topics, Began: now, SentAt: now},
+		header:   &configsyncv1.TransferHeader{Full: true, Trace: changes},
+	}, nil)
+	copiesOf := func(all spantest.Spans, key string) spantest.Spans {
+		return all.Named("copy table").Where(func(s spantest.Span) bool { return s.Attributes["tandem.config.entry"] == key })
+	}
+	all := spans.Await(t, "the copy of the new change", func(all spantest.Spans) bool {
+		return len(copiesOf(all, "new")) > 0
+	})
+	if len(copiesOf(all, "old")) > 0 {
+		t.Errorf("the old change has got spans:\n%s", all.Tree(spantest.Span.Details))
+	}
+}
+
 func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	spans := &spantest.Recorder{}
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)

@@ -128,8 +128,9 @@ func (r *sendRequest) uniqueKey() (id string) {
 // checked, as a broker of RocketMQ does not check it for these clients.
 type pendingSend struct {
 	*sendRequest
-	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
-	span trace.Span      // is nil unless its trace is recorded.
+	ctx   context.Context //nolint:containedctx // No goroutine waits for a usual send.
+	span  trace.Span      // is nil unless its trace is recorded.
+	trail produce.Trail   // is kept otherwise, if the proxy traces.
 
 	broker                            *brokers.Broker
 	messages                          []produce.Message
@@ -211,6 +212,9 @@ func (x *pendingSend) findDestination() error {
 func (x *pendingSend) prepareBatch() error {
 	s, first, batch := x.conn.service, &x.messages[0], &x.batch
 	batch.ShardKey, batch.Sender, batch.Unrefusable = x.conn.ID, x.conn, x.MayBeOneWay()
+	if x.span == nil && x.conn.Env.Tracer != nil {
+		batch.Trail = &x.trail
+	}
 	if x.isConsumerRetry() { // storeRetry makes its message, and chooses its queue.
 		return nil
 	}

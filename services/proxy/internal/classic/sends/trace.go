@@ -11,10 +11,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 )
+
+const sendSpan = "SendMessage"
 
 // startSpan begins a trace for a send, or goes on with the application's trace. For a send that is not recorded it
 // returns ctx, which is untraced.
@@ -23,21 +26,40 @@ func (x *pendingSend) startSpan(ctx context.Context) context.Context {
 	if tracer == nil {
 		return ctx
 	}
-	parent := context.Background()
-	if properties := x.firstMessageProperties(); strings.Contains(properties, record.PropertyTraceParent) {
-		carrier := propagation.MapCarrier(sendgroup.DecodeProperties([]byte(properties)))
-		parent = propagation.TraceContext{}.Extract(parent, carrier)
-	}
-	if _, span := tracer.Start(parent, "SendMessage", requests.ServerSpan...); span.IsRecording() {
+	if _, span := tracer.Start(x.applicationTrace(), sendSpan, requests.ServerSpan...); span.IsRecording() {
 		x.span = span
 		return trace.ContextWithSpan(ctx, span)
 	}
 	return ctx
 }
 
-// endSpan ends the span of a recorded send with its outcome.
+// applicationTrace returns a context with the span that the send's first message names, if it names one.
+func (r *sendRequest) applicationTrace() context.Context {
+	properties := r.firstMessageProperties()
+	if !strings.Contains(properties, record.PropertyTraceParent) {
+		return context.Background()
+	}
+	carrier := propagation.MapCarrier(sendgroup.DecodeProperties([]byte(properties)))
+	return propagation.TraceContext{}.Extract(context.Background(), carrier)
+}
+
+// startLateSpan makes the trace of a send that was not sampled, if it was slow or has failed. Otherwise it returns nil.
+func (x *pendingSend) startLateSpan(failed bool) trace.Span {
+	tracer := x.conn.Env.Tracer
+	ctx, span := tracing.StartLate(tracer, sendSpan, x.StartedAt, failed)
+	if span != nil {
+		tracing.LinkToCaller(x.applicationTrace(), span)
+		x.trail.Trace(ctx, tracer, x.StartedAt)
+	}
+	return span
+}
+
+// endSpan ends the span of a send with its outcome, if it has one or deserves one.
 func (x *pendingSend) endSpan(a wire.Answer, err error) {
 	r, span := x.sendRequest, x.span
+	if span == nil {
+		span = x.startLateSpan(err != nil || a.Code != wire.Success)
+	}
 	if span == nil {
 		return
 	}

@@ -94,24 +94,18 @@ func (t *Tracer) TraceRecord(offset int64, v *record.View) {
 		attribute.String("tandem.node.id", strconv.FormatInt(t.nodeID, 10)), attribute.Int("tandem.bytes", int(v.Size)),
 		// Queries may still use these released names.
 		attribute.Int64("offset", offset), attribute.String("topic", topic), attribute.Int64("node_id", t.nodeID)))
-	receiving := t.addSpan(ctx, "receive", began, at.received)
+	receiving := tracing.AddStep(ctx, t.tracer, "receive", began, at.received)
 	if connected := t.connectedSince(); connected.After(began) && !connected.After(at.received) {
-		t.addSpan(receiving, "wait for connection", began, connected)
+		tracing.AddStep(receiving, t.tracer, "wait for connection", began, connected)
 	}
 	if from, to := later(began, at.prevAppendBegan), earlier(at.prevAppendEnded, at.received); from.Before(to) {
-		t.addSpan(receiving, "wait for disk", from, to)
+		tracing.AddStep(receiving, t.tracer, "wait for disk", from, to)
 	}
-	t.addSpan(ctx, "write", at.received, at.written)
+	tracing.AddStep(ctx, t.tracer, "write", at.received, at.written)
 	if t.syncFlush {
-		t.addSpan(ctx, "flush", at.written, at.confirmed)
+		tracing.AddStep(ctx, t.tracer, "flush", at.written, at.confirmed)
 	}
 	span.End(tracing.EndTime(span, at.confirmed))
-}
-
-func (t *Tracer) addSpan(ctx context.Context, name string, from, to time.Time) context.Context {
-	ctx, span := t.tracer.Start(ctx, name, trace.WithTimestamp(from))
-	span.End(tracing.EndTime(span, to))
-	return ctx
 }
 
 // stageTimes say when a record passed each stage.
