@@ -146,7 +146,7 @@ func testActions(t *testing.T) {
 		return err == nil
 	}))
 	// The console's own cluster key must help no visitor.
-	base, _ := serve(t, "--addr", o.Nodes[0].ProxyAddr, "--key-file", l.KeyFile(), "--allow", "all")
+	base, _ := serve(t, "--addr", o.Nodes[0].ProxyAddr, "--key-file", l.KeyFile(), "--allow", "all,delete")
 	tab := newBrowser(t, base)
 	tab.logIn("ann")
 	for _, scene := range []struct {

@@ -54,7 +54,7 @@ func (a *app) consoleCommand() *cobra.Command {
 			"  offsets   reset the offsets of a consumer group\n" +
 			"  topics    create and change topics\n" +
 			"  groups    create and change consumer groups\n" +
-			"  delete    delete topics with their messages\n\n" +
+			"  delete    delete topics with their messages; all does not include it\n\n" +
 			"Each action asks first. With ACL (rights.mode), each visitor logs in with an account, and acts with the\n" +
 			"rights of that account. Without ACL, the actions use the cluster key of this command.\n\n" +
 			"With --otlp-listen it also receives OpenTelemetry traces, keeps the latest ones in memory, and draws them.\n" +

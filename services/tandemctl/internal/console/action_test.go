@@ -248,3 +248,12 @@ func FuzzForms(f *testing.F) {
 		}
 	})
 }
+
+func TestAllLeavesDeletionsOut(t *testing.T) {
+	for names, deletes := range map[string]bool{"all": false, "all,delete": true} {
+		permits, err := ParsePermits(strings.Split(names, ","))
+		if err != nil || !permits.Has(Topics) || permits.Has(Delete) != deletes {
+			t.Errorf("--allow %s gives %s, %v", names, permits, err)
+		}
+	}
+}

@@ -26,7 +26,8 @@ type Permits []Permit
 
 var allPermits = Permits{Resend, Send, Offsets, Topics, Groups, Delete}
 
-// ParsePermits reads the values of the flag --allow: names of permits, or "all".
+// ParsePermits reads the values of the flag --allow: names of permits, or "all". That word leaves deletions out, so
+// that a console which was set up for changes that can be undone does not let its visitors destroy messages.
 func ParsePermits(names []string) (Permits, error) {
 	chosen := map[Permit]bool{}
 	for _, name := range names {
@@ -37,7 +38,8 @@ func ParsePermits(names []string) (Permits, error) {
 		}
 		chosen[p] = true
 	}
-	return slices.DeleteFunc(slices.Clone(allPermits), func(p Permit) bool { return !chosen[p] && !chosen["all"] }), nil
+	isLeftOut := func(p Permit) bool { return !chosen[p] && (!chosen["all"] || p == Delete) }
+	return slices.DeleteFunc(slices.Clone(allPermits), isLeftOut), nil
 }
 
 // Has reports whether an action is allowed.
