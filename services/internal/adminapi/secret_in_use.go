@@ -54,8 +54,8 @@ func checkPreviousSecretUnused(ctx context.Context, c *admin.Cluster, account st
 	clients, missing, err := c.Clients(ctx, account, true)
 	if len(clients) > 0 {
 		return errSecretInUse.With("clients", len(clients)).
-			WithMsg("the previous secret of %s is still used by %s, such as %.100q at %s",
-				account, human.Plural(len(clients), "client"), clients[0].GetClientId(), clients[0].GetAddress()).
+			WithMsg("the previous secret of %s is still used by %s, such as the one at %s",
+				account, human.Plural(len(clients), "client"), clients[0].GetAddress()).
 			WithRemedy("list them with `tandemctl usage clients %s --previous-secret`, and give them the current secret; "+
 				"--force (in the API, force) locks them out", errdefs.ShellWord(account))
 	}
