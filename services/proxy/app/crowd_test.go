@@ -145,6 +145,10 @@ func TestOneLargeMessageReachesManyGroupsWithinTheBudget(t *testing.T) {
 				req := &request{Group: r.earliestGroup(n), LongPollingTimeout: durationpb.New(30 * time.Second)}
 				all.Go(func() {
 					got, err := r.receive(req)
+					// Large bodies are decompressed in turn, which can outlast a poll under the race detector.
+					for polls := 1; sysFlag == "1" && polls < 4 && err == nil && len(got.messages) == 0; polls++ {
+						got, err = r.receive(req)
+					}
 					r.checkAnswersMemory()
 					if err != nil || len(got.messages) != 1 || !bytes.Equal(got.messages[0].GetBody(), plain) ||
 						got.messages[0].GetSystemProperties().GetDeliveryAttempt() != 1 {

@@ -130,7 +130,8 @@ func TestUnsafeRequestsAreRefusedAlike(t *testing.T) {
 		if r := s.try(u.command + " --broker=" + u.broker); r.code == exitOK || !hasAll(r, []string{u.text}) {
 			t.Errorf("%s: the command answers %+v", u.name, r)
 		}
-		if page := s.submit(consoles[u.broker], u.form+"&step=review"); !strings.Contains(page, u.text) {
+		page := s.submit(consoles[u.broker], u.form+"&step=review")
+		if !strings.Contains(strings.ToLower(page), strings.ToLower(u.text)) { // The console begins with a capital.
 			t.Errorf("%s: the console answers\n%s", u.name, page)
 		}
 		if after := state(); after != before {
