@@ -23,8 +23,8 @@ func (r *run) missingEvents(ctx context.Context) (all []judge.Finding) {
 	}
 	for _, g := range r.cluster.Status(ctx).Brokers {
 		for _, n := range g.Storages {
-			if lacking := epochsWithoutEvent(n.Status, changes, r.Ordinary); n.Addr == g.Master && len(lacking) > 0 {
-				all = append(all, judge.Findingf(judge.EventMissing, "the epochs %v of %s have no event", lacking, g.Name))
+			if n.Addr == g.Master {
+				all = append(all, epochsWithoutEvent(g.Name, n.Status, changes, r.Ordinary)...)
 			}
 		}
 	}
@@ -32,13 +32,15 @@ func (r *run) missingEvents(ctx context.Context) (all []judge.Finding) {
 }
 
 // epochsWithoutEvent looks at a node's last epoch and, with earlier, at each epoch that has messages.
-func epochsWithoutEvent(node *client.NodeStatus, changes []*admin.Event, earlier bool) (numbers []int64) {
+func epochsWithoutEvent(
+	group string, node *client.NodeStatus, changes []*admin.Event, earlier bool,
+) (all []judge.Finding) {
 	epochs := node.GetEpochs()
 	for i, e := range epochs {
 		counts := i == len(epochs)-1 || earlier && e.GetStartOffset() < epochs[i+1].GetStartOffset()
 		if counts && !slices.ContainsFunc(changes, func(c *admin.Event) bool { return c.GetEpochId() == e.GetId() }) {
-			numbers = append(numbers, e.GetEpoch())
+			all = append(all, judge.Findingf(judge.EventMissing, "the epoch %d of %s has no event", e.GetEpoch(), group))
 		}
 	}
-	return numbers
+	return all
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -21,8 +22,10 @@ func TestAnEpochWithoutItsEventIsFound(t *testing.T) {
 		{Epoch: 3, Id: 33, StartOffset: 5},
 		{Epoch: 4, Id: 44, StartOffset: 9},
 	}}
-	for earlier, want := range map[bool][]int64{false: {4}, true: {1, 4}} {
-		if got := epochsWithoutEvent(node, []*admin.Event{{EpochId: 33}}, earlier); !slices.Equal(got, want) {
+	first := judge.Findingf(judge.EventMissing, "the epoch 1 of a has no event")
+	last := judge.Findingf(judge.EventMissing, "the epoch 4 of a has no event")
+	for earlier, want := range map[bool][]judge.Finding{false: {last}, true: {first, last}} {
+		if got := epochsWithoutEvent("a", node, []*admin.Event{{EpochId: 33}}, earlier); !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}

@@ -49,9 +49,18 @@ func (g *group) checkSlowSlaves() {
 	}
 	for protocol, send := range sends {
 		send() // The first send also opens connections.
-		freeze(true)
-		time.AfterFunc(pause, func() { freeze(false) })
-		send()
+		// On a busy machine, a slave may confirm the send before the signal has stopped all its threads.
+		for took := time.Duration(0); took < pause/2; {
+			freeze(true)
+			began, thawed := time.Now(), make(chan struct{})
+			time.AfterFunc(pause, func() {
+				freeze(false)
+				close(thawed)
+			})
+			send()
+			took = time.Since(began)
+			<-thawed
+		}
 		g.spans.Await(g.t, "the wait for both slaves", func(all spantest.Spans) bool {
 			return slices.ContainsFunc(all.Named("wait for slaves"), func(wait spantest.Span) bool {
 				return wait.Attributes["tandem.slaves.awaited"] == fmt.Sprint(slaves) && all.Of(wait.Trace).Match(`
