@@ -46,7 +46,7 @@ type Config struct {
 	Protocol string `yaml:"protocol"`
 	// SampleRatio is the part of the traces that begin here that is recorded, 0 to 1; the sampling of a caller is followed.
 	SampleRatio float64 `yaml:"sampleRatio"`
-	// MaxTracesPerSecond bounds the traces that SampleRatio chooses, and those of slow and failed sends.
+	// MaxTracesPerSecond bounds the traces that SampleRatio chooses, and the traces of slow and failed sends.
 	MaxTracesPerSecond int `yaml:"maxTracesPerSecond"`
 	// SlowSend is the duration from which a send has a trace at any ratio. With 0, no send counts as slow.
 	SlowSend time.Duration `yaml:"slowSend"`

@@ -74,9 +74,9 @@ func (g *group) checkSlowSlaves() {
 }
 
 func (g *group) checkRefusal() {
-	stranger := *g.member
-	stranger.Topic = "no such topic"
-	if stranger.Send(g.t.Context(), &v2.SystemProperties{MessageType: v2.MessageType_NORMAL}) == nil {
+	misdirected := *g.member
+	misdirected.Topic = "no such topic"
+	if misdirected.Send(g.t.Context(), &v2.SystemProperties{MessageType: v2.MessageType_NORMAL}) == nil {
 		g.t.Error("the send was not refused")
 	}
 	g.spans.AwaitTree(g.t, "SendMessage | ERROR tandem.trace.late=failed error.type=ILLEGAL_TOPIC")

@@ -24,7 +24,7 @@ func errorOnly[R any](_ R, err error) error { return err }
 
 func TestAChangeWhoseAnswerIsLostIsUnavailableAndCanBeRepeated(t *testing.T) {
 	a, b := configtest.Start(t, 2), configtest.Start(t, 2)
-	conn, ctx := apiOfGroups(t, nil, a, b).ClientConnInterface, t.Context() // Its errors are those of any language.
+	conn, ctx := apiOfGroups(t, nil, a, b).ClientConnInterface, t.Context() // Every language gets these errors.
 	topics, groups := adminv1.NewTopicServiceClient(conn), adminv1.NewConsumerGroupServiceClient(conn)
 	offsets := adminv1.NewOffsetServiceClient(conn)
 	b.SetOffset(configtest.Key{Group: "reader", Topic: "t"}, 0, 0)

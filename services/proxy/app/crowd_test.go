@@ -136,6 +136,9 @@ func TestOneLargeMessageReachesManyGroupsWithinTheBudget(t *testing.T) {
 	}
 	for sysFlag, body := range map[string][]byte{"0": plain, "1": packed.Bytes()} {
 		t.Run("sysFlag "+sysFlag, func(t *testing.T) {
+			if sysFlag == "1" { // Large bodies are decompressed one at a time.
+				testmark.Sequential(t)
+			}
 			r := smallRig(t)
 			t.Parallel()
 			producer := r.classic()
@@ -145,10 +148,6 @@ func TestOneLargeMessageReachesManyGroupsWithinTheBudget(t *testing.T) {
 				req := &request{Group: r.earliestGroup(n), LongPollingTimeout: durationpb.New(30 * time.Second)}
 				all.Go(func() {
 					got, err := r.receive(req)
-					// Large bodies are decompressed in turn, which can outlast a poll under the race detector.
-					for polls := 1; sysFlag == "1" && polls < 4 && err == nil && len(got.messages) == 0; polls++ {
-						got, err = r.receive(req)
-					}
 					r.checkAnswersMemory()
 					if err != nil || len(got.messages) != 1 || !bytes.Equal(got.messages[0].GetBody(), plain) ||
 						got.messages[0].GetSystemProperties().GetDeliveryAttempt() != 1 {

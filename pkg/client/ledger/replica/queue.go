@@ -52,7 +52,7 @@ func (s *submission) remaining(now time.Time) time.Duration {
 type flight struct {
 	submissions []*submission
 	released    []commandID
-	span        trace.SpanContext // It is that of the first recorded submission.
+	span        trace.SpanContext // It is the first recorded submission's span.
 	channel     int32
 	bodies      [][]byte
 	full        bool // The queue had more commands than fitted.

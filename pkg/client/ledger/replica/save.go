@@ -50,7 +50,7 @@ func (r *Replica) applyMark(ctx context.Context, m mark) error {
 	return nil
 }
 
-// noteChecksum remembers the record's checksum as that of a mark.
+// noteChecksum remembers the record's present checksum for a mark.
 func (r *Replica) noteChecksum(mark int64) *checksum {
 	if !r.record.upgraded {
 		return nil

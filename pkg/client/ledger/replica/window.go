@@ -7,7 +7,7 @@ const (
 	allowedDelay = 100 * time.Millisecond
 	// batchTime is the most that Apply should need for one batch. Local reads wait for that long.
 	batchTime = 25 * time.Millisecond
-	// longestIdleRound keeps a single slow round from passing for that of an idle ledger.
+	// longestIdleRound keeps a single slow round from passing for an idle ledger's round.
 	longestIdleRound = time.Second
 
 	// The window's size in bytes is within these bounds while rounds are quick, and grows at most fourfold in a round.

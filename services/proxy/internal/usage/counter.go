@@ -114,7 +114,7 @@ type Counter struct {
 	began             time.Time
 
 	counts     [kinds]atomic.Int64
-	credential atomic.Pointer[access.Credential] // It is that of the last request.
+	credential atomic.Pointer[access.Credential] // The last request has shown it.
 	active     atomic.Bool                       // A request has come since the last sample.
 
 	// The meter's lock guards the following.

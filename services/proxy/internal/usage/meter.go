@@ -12,8 +12,8 @@ import (
 const (
 	// sampleInterval is the time over which rates are measured.
 	sampleInterval = 5 * time.Second
-	// idleTime ends a client whose connection stays open, as that of a load balancer does. Clients send heartbeats far
-	// more often.
+	// idleTime ends a client whose connection stays open, as a load balancer's connection does. Clients send
+	// heartbeats far more often.
 	idleTime = 5 * time.Minute
 	// maxCounters bounds the memory for the ids that clients choose. Further clients share a counter without an id, for
 	// each connection and account.

@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
-// The writer adds the size of each new unit to its queue's parts. Other units are read once to count them: those of a
-// folder without saved sizes, and those of a part that a truncation or retention has split.
+// The writer adds the size of each new unit to its queue's parts. Other units are read once to count them, if their
+// folder has no saved sizes, or if a truncation or retention has split their part.
 
 const (
 	// countStep is the most units that become one part when they are read.

@@ -33,7 +33,7 @@ const (
 	ByStart
 )
 
-// Causes of changes and truncations, beside those of package epoch.
+// Causes of changes and truncations. Package epoch has further causes.
 const (
 	causeOperator          = "OPERATOR"
 	causeForced            = "FORCED"

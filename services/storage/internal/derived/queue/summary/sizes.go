@@ -82,7 +82,7 @@ func decodePart(line string) (p Part, ok bool) {
 	return p, line == "" && p.From < p.To
 }
 
-// ReadSizes returns the text of SizesFile in the store folder root. Its errors are those of Load.
+// ReadSizes returns the text of SizesFile in the store folder root. It fails as Load does.
 func ReadSizes(fsys vfs.FS, root string) ([]byte, error) {
 	text, _, err := durable.ReadChecked(fsys, filepath.Join(root, SizesFile))
 	return text, err
