@@ -55,7 +55,7 @@ func TestACommitDuringATakeoverCountsItsLoss(t *testing.T) {
 		r.commit(2)
 		r.retain(5)
 		starting := r.c.session.Swap(nil)
-		time.AfterFunc(time.Second, func() { r.c.session.Store(starting) })
+		r.after(time.Second, func() { r.c.session.Store(starting) })
 		r.beforeCommit("G", 2)
 		r.commit(7)
 		r.expectRemoved(3, 1)

@@ -16,7 +16,7 @@ func TestAnUnsentLeaseDoesNotCount(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 2)
 		cancelled, cancel := context.WithCancel(r.t.Context())
-		time.AfterFunc(time.Second, func() { cancel(); r.put("T", 1, 1) })
+		r.after(time.Second, func() { cancel(); r.put("T", 1, 1) })
 		_, err := r.tryLease(cancelled, &request{QueueId: new(int32(1)), Wait: seconds(5)})
 		r.check(errors.Is(err, context.Canceled), "%v", err)
 		r.ack(r.expectAfter(0, &request{QueueId: new(int32(1))}, 0)...)
@@ -39,9 +39,10 @@ func TestAnAttemptIDGetsItsBatchAgain(t *testing.T) {
 		r.check(slices.Equal(first, second) && slices.Equal(first, third) && r.ack(first...), "%v, %v", first, third)
 		r.ack(r.expect(req, 2, 3)...)
 
-		go r.expectAfter(time.Second, &request{AttemptId: "b"}) // its caller has given up unnoticed
+		// The caller of this request has given up unnoticed.
+		r.after(0, func() { r.expectAfter(time.Second, &request{AttemptId: "b"}) })
 		pass(time.Second)
-		time.AfterFunc(time.Second, func() { r.put("T", 0, 1) })
+		r.after(time.Second, func() { r.put("T", 0, 1) })
 		r.expectAfter(time.Second, &request{AttemptId: "b"}, 4)
 	})
 }
@@ -99,11 +100,11 @@ func TestLeaveTakesLateAcks(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 2)
 		held := r.expect(&request{ClientId: "a", Renew: true}, 0, 1)
-		go r.expectAfter(time.Second, &request{ClientId: "a"})
+		r.after(0, func() { r.expectAfter(time.Second, &request{ClientId: "a"}) })
 		pass(time.Second)
 		_, err := r.c.Leave(r.t.Context(), &configsyncv1.LeaveRequest{Group: "G", ClientId: "a"})
 		r.must(err)
-		time.AfterFunc(time.Second, func() { r.ack(held[0]) })
+		r.after(time.Second, func() { r.ack(held[0]) })
 		r.expectAfter(4*time.Second, &request{}, 1) // 3 s after its last report
 		r.check(r.describe().GetMemberCount() == 0, "%v", r.describe())
 	})
@@ -116,7 +117,7 @@ func TestOrderedQueue(t *testing.T) {
 		held := r.expect(&request{ClientId: "a", MaxMessages: 2}, 0, 1)
 		r.check(r.describe().GetQueues()[0].GetLockedBy() == "a", "%v", r.describe())
 		r.ack(held[0])
-		time.AfterFunc(time.Millisecond, func() { r.ack(held[1]) })
+		r.after(time.Millisecond, func() { r.ack(held[1]) })
 		r.settle(later, 5*time.Second, r.expectAfter(time.Millisecond, &request{MaxMessages: 1}, 2)...)
 		r.settle(later, 0, r.expectAfter(5*time.Second, &request{}, 2)...)
 		r.expect(&request{}, 2) // its copy fails
@@ -196,7 +197,7 @@ func TestResetEndsHandlesAndSnapshots(t *testing.T) {
 		held := r.expect(&request{}, 0, 1, 2)
 		r.ack(held[1])
 		snapshot := r.snapshot()
-		time.AfterFunc(time.Millisecond, func() { r.reset(1) })
+		r.after(time.Millisecond, func() { r.reset(1) })
 		r.expectAfter(time.Millisecond, &request{}, 1, 2)
 		r.check(!r.ack(held[2]), "a handle from before the reset is taken")
 		resp, err := r.c.PrepareCopy(r.t.Context(), &configsyncv1.PrepareCopyRequest{Handle: held[2].handle})
@@ -276,7 +277,7 @@ func TestTablesAreObeyed(t *testing.T) {
 		r.setTopic(func(c *entry.TopicConfig) { c.Perm = entry.PermWrite })
 		refused(&request{}, errNoPermission)
 		r.setTopic(func(*entry.TopicConfig) {})
-		time.AfterFunc(time.Second, func() { r.setGroup(func(g *entry.GroupConfig) { g.ConsumeEnable = false }) })
+		r.after(time.Second, func() { r.setGroup(func(g *entry.GroupConfig) { g.ConsumeEnable = false }) })
 		refused(&request{Wait: seconds(5)}, errDisabled)
 	})
 }

@@ -119,7 +119,7 @@ func TestATopicThatIsCreatedAgainAtOnceKeepsItsOffsets(t *testing.T) {
 		r.put("T", 0, 2)
 		r.commitOffset("T", "G", 1)
 		r.deleteTopic("T")
-		time.AfterFunc(9*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
+		r.after(9*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
 		r.clean(time.Minute)
 		r.expectOffsets("T"+topicMark, "T@G")
 	})
@@ -129,7 +129,7 @@ func TestAnEarlierDeletionRemovesNoOffsetsWhenTheTableLacksTheTopic(t *testing.T
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 2)
 		r.deleteTopic("T")
-		time.AfterFunc(30*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
+		r.after(30*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
 		r.clean(time.Minute)
 		r.commitOffset("T", "stopped", 2)
 		r.put("T", 0, 1)

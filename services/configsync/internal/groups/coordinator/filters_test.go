@@ -146,7 +146,7 @@ func TestARejectedMessageWakesTheMemberThatWantsIt(t *testing.T) {
 	simulate(t, func(r *rig) {
 		old, wide := rollout(r)
 		leased := r.lease(old.ask())
-		time.AfterFunc(time.Millisecond, func() { old.apply(leased) })
+		r.after(time.Millisecond, func() { old.apply(leased) })
 		r.expectAfter(time.Millisecond, wide.ask(), 1, 2, 4)
 	})
 }
@@ -205,7 +205,7 @@ func TestAMessageIsFilteredWhenNoMemberWantsItAnyMore(t *testing.T) {
 func TestACallWithAMembersEarlierFilterFinishesNothing(t *testing.T) {
 	simulate(t, func(r *rig) {
 		before, after := r.member("a", "p", "r"), &filtering{rig: r, id: "a", filter: "p||r", tags: "r"}
-		time.AfterFunc(time.Second, func() { after.join(); r.put("T", 0, 1) })
+		r.after(time.Second, func() { after.join(); r.put("T", 0, 1) })
 		waiting := before.ask()
 		waiting.Wait = seconds(5)
 		r.check(len(before.apply(r.lease(waiting))) == 0 && before.reads == 1, "%d reads", before.reads)

@@ -104,6 +104,17 @@ type rig struct {
 	watcher  func(storageclient.BoundsByTopic, bool)
 
 	standbyAway bool
+
+	scheduled sync.WaitGroup // the steps that were given to after
+}
+
+// after runs a step beside the test, when the delay has passed. The coordinator stops only when the step has ended,
+// because a step may wake the test before its own last call has returned.
+func (r *rig) after(delay time.Duration, step func()) {
+	r.scheduled.Go(func() {
+		time.Sleep(delay)
+		step()
+	})
 }
 
 func simulate(t *testing.T, f func(*rig)) {
@@ -119,7 +130,7 @@ func simulate(t *testing.T, f func(*rig)) {
 		r.must(r.tables.BeginEpoch(t.Context(), 1))
 		r.setTopic(func(*entry.TopicConfig) {})
 		r.start()
-		defer func() { r.stop(); r.must(r.tables.Close()) }()
+		defer func() { r.scheduled.Wait(); r.stop(); r.must(r.tables.Close()) }()
 		f(r)
 	})
 }

@@ -68,7 +68,7 @@ func TestAWaitingWatchEndsWithItsCoordinator(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive)
 		cursor, began := r.expectLoss(0, 0), time.Now()
-		time.AfterFunc(time.Second, r.stop)
+		r.after(time.Second, r.stop)
 		_, err := r.c.pollLostLiteTopics(r.ctx(),
 			&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
 		r.check(errors.Is(err, errStartingOrStopping) && time.Since(began) == time.Second,
@@ -92,7 +92,7 @@ func TestAWatchReportsALossAtOnceAndAgainAfterACrash(t *testing.T) {
 		r.bind(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive)
 		r.subscribe("one", "a")
 		cursor := r.expectLoss(0, 0)
-		time.AfterFunc(5*time.Second, func() { r.subscribe("two", "a") })
+		r.after(5*time.Second, func() { r.subscribe("two", "a") })
 		cursor = r.expectLoss(5*time.Second, cursor, "a")
 		r.expectLoss(liteWatchWait, cursor)
 		r.expectLoss(0, 0, "a") // for a new stream

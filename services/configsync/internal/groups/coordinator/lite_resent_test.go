@@ -48,7 +48,7 @@ func TestAResentLiteMessageReachesOnlyItsSubscriberInOrder(t *testing.T) {
 		r.ack(r.expectLite("two", "resent3")...)
 		r.awaitResent()
 		r.expectLite("one", "")
-		time.AfterFunc(time.Millisecond, func() { r.ack(first...) })
+		r.after(time.Millisecond, func() { r.ack(first...) })
 		r.ack(r.expectLiteAfter(time.Millisecond, "one", "resent2")...)
 
 		r.subscribe("two", "late")
