@@ -16,6 +16,9 @@ func ReadCached(File, []byte, int64) bool { return false }
 // DataEnd returns size, as it does for a file system that does not name its holes.
 func DataEnd(_ File, size int64) int64 { return size }
 
+// FreeGradually does nothing, so Close frees the file at once.
+func FreeGradually(File) {}
+
 // Uncache does nothing.
 func Uncache(File) {}
 

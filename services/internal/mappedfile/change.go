@@ -211,4 +211,10 @@ func (q *Queue) Unlink(offset int64) (*File, error) {
 }
 
 // CloseUnlinked closes a file that Unlink has returned. ErrBusy: a lease has outlasted grace; try again.
-func (f *File) CloseUnlinked(grace time.Duration) error { return f.close(grace) }
+func (f *File) CloseUnlinked(grace time.Duration) error {
+	if err := f.Drain(grace); err != nil {
+		return err
+	}
+	vfs.FreeGradually(f.file)
+	return f.close(grace)
+}
