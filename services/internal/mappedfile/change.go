@@ -79,7 +79,7 @@ func (q *Queue) create(start int64, reserve bool) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := newFile(final, start, q.FileSize(), h, &q.reads)
+	f := newFile(final, start, q.FileSize(), h)
 	f.queue, f.unreadable = q, q.o.Unreadable
 	err = q.fill(f, reserve)
 	if err == nil && name != final {

@@ -118,7 +118,7 @@ func Read(fsys vfs.FS, name string, size int64, f func(b []byte) error) error {
 	if err != nil {
 		return err
 	}
-	file := newFile(name, 0, size, h, new(atomic.Int64))
+	file := newFile(name, 0, size, h)
 	if err := file.mapForReading(); err != nil {
 		return errors.Join(err, h.Close())
 	}

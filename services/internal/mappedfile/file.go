@@ -36,14 +36,13 @@ type File struct {
 
 	cache vfs.Cache             // of mem; nil where memory needs no disk
 	used  atomic.Pointer[usage] // nil: the file was not read lately
-	reads *atomic.Int64         // counts the requests to the disk, for all files of the queue
 
 	state atomic.Int64
 	idle  chan struct{} // capacity 1: gets a value when the last lease of a shut file ends
 }
 
-func newFile(name string, start, size int64, f vfs.File, reads *atomic.Int64) *File {
-	file := &File{name: name, start: start, size: size, file: f, reads: reads, idle: make(chan struct{}, 1)}
+func newFile(name string, start, size int64, f vfs.File) *File {
+	file := &File{name: name, start: start, size: size, file: f, idle: make(chan struct{}, 1)}
 	file.release = file.Release
 	file.repairs.inPlace.Store(f.InPlace())
 	return file
@@ -56,7 +55,7 @@ func (q *Queue) openFile(start int64) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open file: %w", err)
 	}
-	f := newFile(name, start, q.FileSize(), h, &q.reads)
+	f := newFile(name, start, q.FileSize(), h)
 	f.queue, f.unreadable = q, q.o.Unreadable
 	if q.o.Mapped {
 		if err := f.mapForReading(); err != nil {

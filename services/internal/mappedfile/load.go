@@ -124,7 +124,6 @@ func (f *File) Request(pos, n, end int64) {
 // request asks the disk for [from, to) from the first missing position on, which it returns.
 func (f *File) request(u usage, from, to int64) int64 {
 	if from = f.firstMissing(u, from, to); from < to {
-		f.reads.Add(1)
 		f.cache.Request(from, to-from)
 	}
 	return from

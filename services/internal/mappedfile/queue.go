@@ -62,7 +62,6 @@ type Queue struct {
 	o       Options
 	size    atomic.Int64
 	foreign []string
-	reads   atomic.Int64 // see File.reads
 
 	mu    sync.Mutex // one change of the list at a time
 	files atomic.Pointer[[]*File]

@@ -74,6 +74,7 @@ func (l *Log) AppendGroup(batches []*Batch) (n int, err error) {
 	l.mu.Unlock()
 	if n > 0 {
 		m.written.Advance(batches[n-1].At.Next)
+		l.askFlush()
 	}
 	return n, err
 }
@@ -102,9 +103,6 @@ func (l *Log) appendToFile(batches []*Batch) (int, error) {
 	for _, b := range batches[:n] {
 		end = l.assign(b, end)
 	}
-	if l.o.SyncFlush { // A write to a page of zeros that has left the memory would have to read it first.
-		l.pages.Use(l.tail, pos, total)
-	}
 	written, err := l.tail.WritevAt(l.pieces, pos)
 	clear(l.pieces)
 	if err != nil {
@@ -112,6 +110,7 @@ func (l *Log) appendToFile(batches []*Batch) (int, error) {
 		return l.takeBack(batches[:n], l.end+int64(written), err)
 	}
 	l.end = end
+	l.zeroAhead()
 	return n, nil
 }
 
@@ -237,7 +236,7 @@ func (l *Log) begin() error {
 }
 
 func (l *Log) setTail(f *mappedfile.File) {
-	l.tail, l.asked, l.pages = f, false, mappedfile.Pages{}
+	l.tail, l.asked = f, false
 	l.tailEnd.Store(f.End())
 }
 
@@ -277,6 +276,7 @@ func (l *Log) AppendRaw(offset int64, bodies [][]byte) (n int, err error) {
 	l.mu.Unlock()
 	if n > 0 {
 		m.written.Advance(end)
+		l.askFlush()
 	}
 	return n, err
 }
@@ -315,6 +315,9 @@ func (l *Log) appendRaw(offset int64, bodies [][]byte) (n int, err error) {
 		} else if l.tail.End()-l.end < l.FileSize()/slaveLead {
 			l.askAhead()
 		}
+	}
+	if n > 0 && l.tail != nil {
+		l.zeroAhead()
 	}
 	return n, nil
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
 
@@ -45,7 +44,7 @@ func TestZerosLeaveTheDiskToSends(t *testing.T) {
 			}
 			synctest.Sleep(47 * time.Millisecond)
 		}
-		if delayed > 40 || zeros.Load() < 2<<20 {
+		if delayed > 1 || zeros.Load() < l.End() {
 			t.Errorf("%d of 200 sends have waited for %d bytes of zeros", delayed, zeros.Load())
 		}
 		began, before := time.Now(), l.End()
@@ -53,39 +52,6 @@ func TestZerosLeaveTheDiskToSends(t *testing.T) {
 		if share := float64(l.Flushed().Load()-before) / time.Since(began).Seconds() / diskRate; share < 0.85 {
 			t.Errorf("large sends get %.2f of the disk", share)
 		}
-	})
-}
-
-func TestZerosKeepAheadOfSmallSends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := openSlow(t, commitlog.Options{SyncFlush: true, Ahead: true})
-		zeros := l.countZeros()
-		run(t, l.Log)
-		for l.End() < 8<<20 { // These sends take a fifth of the disk.
-			l.send(40_000)
-			synctest.Sleep(20 * time.Millisecond)
-		}
-		if filled := zeros.Load(); filled < 7<<20 {
-			t.Errorf("only %d bytes of the next file were filled for %d of the log", filled, l.End())
-		}
-	})
-}
-
-func TestARestOfTheZerosDoesNotDelayTheNextFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fsys, o := memfs.New(), syncOptions()
-		o.FileSize, o.Ahead = 1<<20, true
-		l, _ := open(t, testkit.NewSlowDisk(fsys, 256<<10), o) // A piece of zeros takes a second.
-		stop := run(t, l)
-		put(t, l, sized(0, 1000))
-		synctest.Sleep(3 * time.Second)
-		put(t, l, sized(0, 1<<20-500))
-		synctest.Sleep(0)
-		if _, err := fsys.Stat(filepath.Join(root, "commitlog", mappedfile.Name(2<<20))); err != nil {
-			t.Errorf("the third file was not made ahead: %v", err)
-		}
-		testkit.Must(t, stop())
-		closeLog(t, l, true)
 	})
 }
 

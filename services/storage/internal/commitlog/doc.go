@@ -13,7 +13,7 @@
 //	Overwrite: rotten bytes replaced in place, while the file has no readers
 //
 // Masters and slaves write a group of records by one pwritev, and use the mapping only for reading. Each byte is
-// written once, except on a master with SyncFlush, whose syncs are faster in a file that was filled with zeros. A file
+// written once, except that with SyncFlush zeros are written just ahead of small flushes, to make these faster. A file
 // has blocks for all its bytes before the first one is written. A full disk is vfs.ErrNoSpace and never a signal, and
 // the log goes on by itself when there is space. A page that cannot be read is a damaged record to View and to Open,
 // and an error to Intact.

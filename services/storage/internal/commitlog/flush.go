@@ -182,16 +182,38 @@ func (l *Log) worthFlushing() bool {
 // runGroupCommit flushes whenever something was written; what comes meanwhile is one group for the next flush.
 func (l *Log) runGroupCommit(ctx context.Context) {
 	for {
-		m := l.marks.Load()
-		err := m.written.Wait(ctx, m.flushed.Load()+1)
-		if errors.Is(err, watermark.ErrTruncated) {
-			continue
+		if l.Flushed().Load() < l.End() {
+			if _, err := l.FlushNow(ctx); err != nil {
+				return
+			}
 		}
-		if err == nil {
-			_, err = l.FlushNow(ctx)
-		}
-		if err != nil {
+		select {
+		case <-l.flushDue:
+		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// askFlush has Run flush what was just appended, unless a writer is about to do that.
+func (l *Log) askFlush() {
+	if l.o.SyncFlush && l.deferrals.Load() == 0 {
+		l.flushDue.Send()
+	}
+}
+
+// DeferFlush keeps appends from waking the flusher until FlushDeferred, which must follow soon.
+func (l *Log) DeferFlush() { l.deferrals.Add(1) }
+
+// FlushDeferred does a small flush of SyncFlush in the caller's goroutine, which spares two changes of threads. It
+// leaves the flush to Run if that is busy or the flush is large, so that the caller can append more meanwhile.
+func (l *Log) FlushDeferred() {
+	l.deferrals.Add(-1)
+	switch unflushed := l.End() - l.Flushed().Load(); {
+	case !l.o.SyncFlush || unflushed <= 0:
+	case unflushed > smallFlush || l.flushMu.IsHeld():
+		l.flushDue.Send()
+	default:
+		_, _ = l.FlushNow(context.Background()) // A failure closes the marks, and Run returns it.
 	}
 }

@@ -53,6 +53,9 @@ type Log struct {
 	bound flushBound
 	yield diskYield
 
+	flushDue  syncx.Wakeup // It wakes the flusher of SyncFlush.
+	deferrals atomic.Int32 // It counts the calls of DeferFlush that FlushDeferred has yet to end.
+
 	flushMu syncx.Lock // one piece of a flush, or one truncation, at a time
 	kept    *Kept      // by Rollback, for the truncation that follows; guarded by flushMu
 
@@ -61,15 +64,15 @@ type Log struct {
 	tail *mappedfile.File // the file that holds end; nil until it is needed
 	// loggedNoReservation says that the log has reported a file that is not written in place.
 	loggedNoReservation bool
-	asked               bool             // the successor of tail was asked for
-	pages               mappedfile.Pages // of tail
-	lastStamp           int64            // store timestamp of the last record, ms; 0: not known
-	stops               []stop           // in order; those that are flushed go with the next flush
-	lastStop            int64            // offset of the newest stop that was noted
-	pieces              [][]byte         // of the write under way, reused
-	abort               bool             // the abort file is there
-	unqueued            int64            // from this log offset on queues lack messages; -1: they hold all
-	writeLimit          int64            // nothing is written at or behind it, as the checkpoint file says
+	asked               bool     // the successor of tail was asked for
+	zeroedTo            int64    // log offset up to which zeros were written ahead
+	lastStamp           int64    // store timestamp of the last record, ms; 0: not known
+	stops               []stop   // in order; those that are flushed go with the next flush
+	lastStop            int64    // offset of the newest stop that was noted
+	pieces              [][]byte // of the write under way, reused
+	abort               bool     // the abort file is there
+	unqueued            int64    // from this log offset on queues lack messages; -1: they hold all
+	writeLimit          int64    // nothing is written at or behind it, as the checkpoint file says
 
 	makeMu sync.Mutex // one file is made at a time
 	made   int64      // start of a file that was made ahead and not used yet, or -1
@@ -183,8 +186,8 @@ func (l *Log) usable() error {
 // Checkpoint returns the checkpoint, in which the queues and the key index set their times. Run and Close save it.
 func (l *Log) Checkpoint() *checkpoint.File { return l.cp }
 
-// SetAhead says whether Append has the file after the one in use made before it is needed, and with SyncFlush filled
-// with zeros. Run does it. AppendRaw always has it made, without the zeros.
+// SetAhead says whether Append has the file after the one in use made before it is needed. Run does it.
+// AppendRaw always has it made.
 func (l *Log) SetAhead(on bool) { l.ahead.Store(on) }
 
 // IgnoresCase reports whether the disk takes two names that differ only in case for one.

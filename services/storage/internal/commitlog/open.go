@@ -55,7 +55,8 @@ func Open(fsys vfs.FS, root string, o Options) (l *Log, r *Recovery, err error) 
 	o = o.withDefaults()
 	l = &Log{
 		fsys: fsys, root: root, o: o, faulted: make(chan struct{}), kick: syncx.NewWakeup(),
-		flushMu: syncx.NewLock(), made: -1, unqueued: -1, fetches: newFetches(),
+		flushDue: syncx.NewWakeup(),
+		flushMu:  syncx.NewLock(), made: -1, unqueued: -1, fetches: newFetches(),
 		coldSlots: newColdSlots(halfOfProcessors()),
 	}
 	l.writer = &overwrite.Writer{FS: fsys, Root: root, Grace: o.Grace, Log: o.Log}

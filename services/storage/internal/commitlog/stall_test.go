@@ -2,15 +2,12 @@ package commitlog_test
 
 import (
 	"bytes"
-	"path/filepath"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
 
@@ -82,44 +79,4 @@ func TestTheNextFileNeedsNoSync(t *testing.T) {
 			})
 		})
 	}
-}
-
-// TestAnAppendEndsTheZeros: a master that needs the next file does not wait until all of it is filled with zeros, and
-// no zeros come after its records.
-func TestAnAppendEndsTheZeros(t *testing.T) {
-	fsys, o := memfs.New(), syncOptions()
-	o.FileSize, o.Ahead = 12<<20, true
-	second, rec := mappedfile.Name(o.FileSize), sized(0, 3<<20)
-	var zeros atomic.Int64
-	filling, goOn := make(chan int64, 1), make(chan struct{})
-	fsys.SetHook(func(op memfs.Op) memfs.Action {
-		name := filepath.Base(op.Name)
-		switch ahead := name == second || name == "commitlog.new"; {
-		case ahead && op.Kind == memfs.KindWrite:
-			zeros.Add(op.N)
-		case ahead && op.Kind == memfs.KindSync && zeros.Load() > 0:
-			select {
-			case filling <- zeros.Load():
-			default:
-			}
-			<-goOn
-		}
-		return memfs.Proceed
-	})
-	l, _ := open(t, fsys, o)
-	stop := run(t, l)
-	put(t, l, bytes.Clone(rec))
-	if n := <-filling; n == o.FileSize {
-		t.Error("all zeros go to the disk at once, and every other sync waits behind them")
-	}
-	for range 5 {
-		put(t, l, bytes.Clone(rec))
-	}
-	want := bytes.Clone(contents(t, l))
-	close(goOn)
-	testkit.Must(t, stop())
-	if !bytes.Equal(contents(t, l), want) {
-		t.Error("zeros were written over records")
-	}
-	closeLog(t, l, true)
 }

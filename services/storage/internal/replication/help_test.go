@@ -30,6 +30,7 @@ type memLog struct {
 	flushed  *watermark.Mark
 	leases   atomic.Int64
 	release  func()
+	flush    func() // It is what FlushDeferred does, or nil.
 
 	mu      sync.Mutex
 	first   int64
@@ -90,6 +91,14 @@ func (l *memLog) FlushLimit() int64 {
 		return watermark.Max
 	}
 	return l.flushed.Load() + l.room
+}
+
+func (l *memLog) DeferFlush() {}
+
+func (l *memLog) FlushDeferred() {
+	if l.flush != nil {
+		l.flush()
+	}
 }
 
 func (l *memLog) Report() *watermark.Mark {

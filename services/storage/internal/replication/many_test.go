@@ -305,6 +305,8 @@ func (l *ringLog) Written() *watermark.Mark { return l.mark }
 func (l *ringLog) Flushed() *watermark.Mark { return l.mark }
 func (l *ringLog) FlushLimit() int64        { return watermark.Max }
 func (l *ringLog) Report() *watermark.Mark  { return l.mark }
+func (l *ringLog) DeferFlush()              {}
+func (l *ringLog) FlushDeferred()           {}
 func (l *ringLog) End() int64               { return l.mark.Load() }
 func (l *ringLog) FirstOffset() int64       { return 0 }
 func (l *ringLog) FileSize() int64          { return int64(len(l.data)) }

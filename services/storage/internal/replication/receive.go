@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"sync"
@@ -48,9 +49,12 @@ type upstream struct {
 
 	// ended interrupts the wait for the disk when the connection ends.
 	ended link.Nudge
-	once  sync.Once
-	// err is the reason why the connection ended. It may be read once receive and confirm have returned.
-	err error
+	// flushing has a value while receive flushes the log. If run takes that value, receive does nothing more.
+	flushing chan struct{}
+	once     sync.Once
+	// err is the reason why the connection ended. It may be read once over is closed.
+	err  error
+	over chan struct{}
 }
 
 func newUpstream(s *Slave, conn net.Conn, mark *watermark.Mark, end int64, a StreamArgs) *upstream {
@@ -58,7 +62,7 @@ func newUpstream(s *Slave, conn net.Conn, mark *watermark.Mark, end int64, a Str
 		s: s, conn: conn, pos: end, limit: s.o.MaxFrame, heldBack: a.HeldBack, ended: link.NewNudge(),
 		in:     link.NewReader(conn, s.o.Housekeeping),
 		buf:    make([]byte, s.o.ReadBuffer),
-		bodies: make([][]byte, 0, 64),
+		bodies: make([][]byte, 0, 64), flushing: make(chan struct{}, 1), over: make(chan struct{}),
 	}
 	if a.Frame > 0 {
 		u.limit = min(a.Frame, wire.MaxBody)
@@ -77,11 +81,29 @@ func (u *upstream) end(reason error) {
 		_ = u.conn.Close() // The connection is given up even if Close fails.
 		u.out.Stop()
 		u.ended.Send()
+		close(u.over)
 	})
 }
 
+// run returns why the connection has ended, once nothing more can be appended. It does not wait for a flush, so that a
+// disk that hangs keeps the node from no change of its role.
+func (u *upstream) run() error {
+	received := make(chan struct{})
+	go func() {
+		defer close(received)
+		u.end(u.receive())
+	}()
+	u.confirm()
+	<-u.over
+	select {
+	case <-received:
+	case <-u.flushing:
+	}
+	return u.err
+}
+
 // receive reads frames until the connection fails. After each read, it appends all body bytes that have arrived in one
-// write, even if the last frame is incomplete, and then reports the new end of the log.
+// write, even if the last frame is incomplete, and then flushes and reports the new end of the log.
 func (u *upstream) receive() error {
 	for {
 		if err := u.awaitDisk(); err != nil {
@@ -92,10 +114,28 @@ func (u *upstream) receive() error {
 			return err // All bytes that were received are in the log, even those of an incomplete frame.
 		}
 		u.s.lastReceive.Store(u.in.Last().UnixNano())
-		if err := u.take(u.have + n); err != nil {
-			return err
+		u.s.sink.DeferFlush()
+		err = u.take(u.have + n)
+		if reportErr := u.flushAndReport(); err != nil || reportErr != nil {
+			return cmp.Or(err, reportErr)
 		}
 	}
+}
+
+// flushAndReport passes the log's end to the reporter. After a small flush, that end can be confirmed at once.
+func (u *upstream) flushAndReport() error {
+	u.flushing <- struct{}{}
+	u.s.sink.FlushDeferred()
+	select {
+	case <-u.flushing:
+	default:
+		return u.err
+	}
+	if err := u.out.Appended(u.s.sink.End()); !errors.Is(err, link.ErrPeerClosed) {
+		return err
+	}
+	// If the peer has closed the connection, frames may still be waiting to be read. The next reads find the end.
+	return nil
 }
 
 // awaitDisk waits while the log is as far ahead of its disk as it may be. Nothing is read meanwhile, so TCP holds the
@@ -175,7 +215,7 @@ func (u *upstream) header(h wire.Header) error {
 	return nil
 }
 
-// append writes the collected bodies to the log, and passes the log's new end to the reporter.
+// append writes the collected bodies to the log.
 func (u *upstream) append() error {
 	if u.queued == 0 {
 		return nil
@@ -193,10 +233,6 @@ func (u *upstream) append() error {
 	u.s.count.Bytes.Add(u.queued)
 	clear(u.bodies)
 	u.bodies, u.queued = u.bodies[:0], 0
-	if err := u.out.Appended(u.pos); err != nil && !errors.Is(err, link.ErrPeerClosed) {
-		return err
-	}
-	// If the peer has closed the connection, frames may still be waiting to be read. The next reads find the end.
 	return nil
 }
 

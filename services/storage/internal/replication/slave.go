@@ -23,6 +23,10 @@ type Sink interface {
 	// AppendRaw appends bodies at offset, which must be End; they are not kept. What it returns nil for may be lost only
 	// with the machine, until it is flushed.
 	AppendRaw(offset int64, bodies [][]byte) (n int, err error)
+	// DeferFlush leaves the flush of the following appends to FlushDeferred, which may wait for the disk. That call
+	// can outlast Pull.
+	DeferFlush()
+	FlushDeferred()
 	// End returns the log's end.
 	End() int64
 	// Report returns the mark of what the slave may confirm: Written, or Flushed where it flushes synchronously.
@@ -197,12 +201,7 @@ func (s *Slave) stream(ctx context.Context, a StreamArgs) error {
 	if a.Connected != nil {
 		a.Connected <- time.Now()
 	}
-
-	var wg sync.WaitGroup
-	wg.Go(up.confirm)
-	up.end(up.receive())
-	wg.Wait()
-	return up.err
+	return up.run()
 }
 
 func (s *Slave) dial(ctx context.Context, addr string) (net.Conn, error) {
