@@ -231,3 +231,11 @@ func putHost(rec []byte, p int, addr netip.Addr, port int32, v6 bool) int {
 	binary.BigEndian.PutUint32(rec[p:], uint32(port))
 	return p + 4
 }
+
+// QueueOffsetOf returns the queue offset of a record without decoding it. It returns 0 for bytes that are too short.
+func QueueOffsetOf(rec []byte) int64 {
+	if len(rec) < posQueueOffset+8 {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(rec[posQueueOffset:]))
+}

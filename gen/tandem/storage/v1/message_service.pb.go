@@ -1289,6 +1289,11 @@ type GetRequest struct {
 	// Internal. The memory that a proxy has reserved for the records of the whole reply, bytes; 0: any. Unlike max_bytes,
 	// it also bounds the first message, and the earlier reads of a GetMany count against it.
 	ReservedBytes int32 `protobuf:"varint,12,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
+	// Internal. For proxies: an SQL92 selector of at most 1,024 bytes. The storage may pass over the messages that it
+	// rejects, so the caller still has to filter.
+	Selector []byte `protobuf:"bytes,13,opt,name=selector,proto3" json:"selector,omitempty"`
+	// Internal. The queue offsets of the messages differ by less than this; 0: by any number.
+	MaxSpan       int32 `protobuf:"varint,14,opt,name=max_span,json=maxSpan,proto3" json:"max_span,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1403,6 +1408,20 @@ func (x *GetRequest) GetWithDeleted() bool {
 func (x *GetRequest) GetReservedBytes() int32 {
 	if x != nil {
 		return x.ReservedBytes
+	}
+	return 0
+}
+
+func (x *GetRequest) GetSelector() []byte {
+	if x != nil {
+		return x.Selector
+	}
+	return nil
+}
+
+func (x *GetRequest) GetMaxSpan() int32 {
+	if x != nil {
+		return x.MaxSpan
 	}
 	return 0
 }
@@ -3469,7 +3488,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
 	"\aclosing\x18\x06 \x01(\bR\aclosing\x12>\n" +
 	"\rflush_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\fflushTimeout\x12#\n" +
-	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\x99\x03\n" +
+	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\xd0\x03\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -3485,7 +3504,9 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0farchive_wait_ms\x18\n" +
 	" \x01(\x05H\x00R\rarchiveWaitMs\x88\x01\x01\x12!\n" +
 	"\fwith_deleted\x18\v \x01(\bR\vwithDeleted\x12%\n" +
-	"\x0ereserved_bytes\x18\f \x01(\x05R\rreservedBytesB\x12\n" +
+	"\x0ereserved_bytes\x18\f \x01(\x05R\rreservedBytes\x12\x1a\n" +
+	"\bselector\x18\r \x01(\fR\bselector\x12\x19\n" +
+	"\bmax_span\x18\x0e \x01(\x05R\amaxSpanB\x12\n" +
 	"\x10_archive_wait_ms\"E\n" +
 	"\x0eGetManyRequest\x123\n" +
 	"\x05reads\x18\x01 \x03(\v2\x1d.tandem.storage.v1.GetRequestR\x05reads\"K\n" +

@@ -234,7 +234,8 @@ func joinPushes(pushes []*push, offset int64, limits pullLimits) *storagev1.GetR
 			if v.QueueOffset < offset {
 				continue
 			}
-			if size += len(raw); len(resp.Records) > 0 && !limits.fits(len(resp.Records)+1, size) {
+			size += len(raw)
+			if n := len(resp.Records); n > 0 && (!limits.fits(n+1, size) || !limits.spans(resp.Records[0], raw)) {
 				resp.NextQueueOffset = v.QueueOffset
 				return resp
 			}

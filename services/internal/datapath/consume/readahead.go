@@ -42,14 +42,17 @@ const (
 // nextPullKey names the pull that would continue a read. The proxy has a position checked again after a reset, and when
 // the master changes. Each check yields another Serving, so nothing that was read before a check is used after it.
 type nextPullKey struct {
-	servedBy           *coordinator.Serving
-	group, topic, tags string
-	queue              int32
-	offset             int64
+	servedBy       *coordinator.Serving
+	group, topic   string
+	tags, selector string
+	queue          int32
+	offset         int64
 }
 
 func nextPullKeyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) nextPullKey {
-	return nextPullKey{by, req.GetGroup(), req.GetTopic(), req.GetTagFilter(), req.GetQueueId(), offset}
+	return nextPullKey{
+		by, req.GetGroup(), req.GetTopic(), req.GetTagFilter(), string(req.GetSelector()), req.GetQueueId(), offset,
+	}
 }
 
 // pullSeries is a series of pulls, each of which continues the last.
@@ -152,7 +155,7 @@ func (a *readAhead) keepForNextPull(r pullSeries, by *coordinator.Serving, req *
 func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from fetchFunc) (ReadResult, error) {
 	if r.bufferedRecords == nil {
 		wide := proto.CloneOf(req)
-		wide.MaxMessages, wide.MaxBytes = smallReadMessages, smallReadBytes
+		wide.MaxMessages, wide.MaxBytes, wide.MaxSpan = smallReadMessages, smallReadBytes, 0
 		if r.bufferSlots == largeReadSlots {
 			wide.MaxMessages, wide.MaxBytes = largeReadMessages, largeReadBytes
 		}
@@ -268,20 +271,28 @@ func isWorthReadingAhead(req *storagev1.GetRequest, got ReadResult) bool {
 	return count > 0 && left > int64(count) && got.RecordBytes() <= min(largeReadBytes/2, int(req.GetMaxBytes()))
 }
 
-// pullLimits are the most messages and bytes that a pull takes.
-type pullLimits struct{ messages, bytes int }
+// pullLimits are the most messages and bytes that a pull takes, and the span of their queue offsets or 0.
+type pullLimits struct {
+	messages, bytes int
+	span            int64
+}
 
 func limitsOf(req *storagev1.GetRequest) pullLimits {
-	return pullLimits{int(req.GetMaxMessages()), int(req.GetMaxBytes())}
+	return pullLimits{int(req.GetMaxMessages()), int(req.GetMaxBytes()), int64(req.GetMaxSpan())}
 }
 
 func (l pullLimits) fits(count, bytes int) bool { return count <= l.messages && bytes <= l.bytes }
 
+// spans reports whether one pull may have both records.
+func (l pullLimits) spans(first, last []byte) bool {
+	return l.span == 0 || record.QueueOffsetOf(last)-record.QueueOffsetOf(first) < l.span
+}
+
 // splitRecords divides an answer into the part that a request has room for, and the remaining records or nil.
 func splitRecords(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
-	records, count, size := all.GetRecords(), 0, 0
+	records, limits, count, size := all.GetRecords(), limitsOf(req), 0, 0
 	for _, raw := range records {
-		if size += len(raw); count > 0 && !limitsOf(req).fits(count+1, size) {
+		if size += len(raw); count > 0 && (!limits.fits(count+1, size) || !limits.spans(records[0], raw)) {
 			break
 		}
 		count++

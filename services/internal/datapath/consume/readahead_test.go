@@ -52,7 +52,8 @@ func (b *remoteQueue) get(req *storagev1.GetRequest, _ Padding) (ReadResult, err
 			continue
 		}
 		size += len(raw)
-		if count > 0 && (count == int(req.GetMaxMessages()) || size > int(req.GetMaxBytes())) {
+		if count > 0 && (count == int(req.GetMaxMessages()) || size > int(req.GetMaxBytes()) ||
+			!limitsOf(req).spans(resp.GetRecords()[0], raw)) {
 			break
 		}
 		if b.damaged > 0 && resp.GetNextQueueOffset() == b.damaged {
@@ -281,6 +282,28 @@ func TestOnlyWhatWasReadAheadIsHandedOutAtOnce(t *testing.T) {
 		}
 		if holding, runs := b.size(); offset != 32+smallReadMessages || holding != 0 || runs != 1 {
 			t.Errorf("at the offset %d, %d of %d runs hold records", offset, holding, runs)
+		}
+	})
+}
+
+func TestNoAnswerFromAReadAheadSpansTooManyOffsets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stored, every, span = 20_000, 100, 800
+		b, by, req, got := newRemoteQueue(stored, small), new(coordinator.Serving), pullAt(0), 0
+		for i := range b.records {
+			if i%every > 0 {
+				b.records[i] = nil
+			}
+		}
+		for req.MaxSpan = span; req.GetQueueOffset() < stored; {
+			answer, err := b.read(t.Context(), by, req, Padding{}, b.get)
+			if count := len(answer.GetRecords()); err != nil || count != span/every {
+				t.Fatalf("the pull at %d has %d records: %v", req.GetQueueOffset(), count, err)
+			}
+			req.QueueOffset, got = answer.GetNextQueueOffset(), got+len(answer.GetRecords())
+		}
+		if got != stored/every || b.calls != 2 {
+			t.Errorf("%d records have come by %d calls", got, b.calls)
 		}
 	})
 }

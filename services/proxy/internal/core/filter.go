@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
+	"github.com/tandemlog/tandem/services/internal/filter"
 )
 
 // Filter is an expression of tags, or one of SQL92. The zero value passes all messages.

@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/filter"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -92,8 +93,9 @@ func (s *MessageServer) get(
 		return nil, 0, err
 	}
 	if who.Unrestricted() { // only a proxy reads for other groups
-		g.FurtherGroups = req.GetFurtherGroups()
+		g.FurtherGroups, g.Select = req.GetFurtherGroups(), selectorOf(req)
 	}
+	g.MaxSpan = int64(max(req.GetMaxSpan(), 0))
 	g.Layout, g.ArchiveWait, g.NonBlocking = into, archiveWait, archiveWait == atOnce
 	g.SkipDeleted = g.Group == "" && !req.GetWithDeleted()
 	g.MaxFirstBytes -= used
@@ -110,6 +112,16 @@ func (s *MessageServer) get(
 		return nil, 0, err
 	}
 	return s.answerOf(&r, req.GetRaw()), countRead(who, r.Records...), nil
+}
+
+// selectorOf returns nil if the caller has to do all filtering. It also reports an invalid selector by itself.
+func selectorOf(req *storagev1.GetRequest) func(properties []byte) bool {
+	if source := req.GetSelector(); len(source) > 0 && len(source) <= filter.MaxAtStorage {
+		if selector, err := filter.Parse(string(source)); err == nil {
+			return selector.MatchEncoded
+		}
+	}
+	return nil
 }
 
 // answerOf describes a read that has just been made.

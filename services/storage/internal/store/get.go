@@ -41,7 +41,11 @@ type Get struct {
 	// ReservedBytes is 0, or the memory that the reader has. A larger first message is only named, in NeededBytes.
 	ReservedBytes int
 	Filter        record.TagFilter
-	Group         string // the consumer group whose traffic is counted, or empty
+	// Select, unless it is nil, lets the read pass over the intact records in memory whose properties it rejects.
+	Select func(properties []byte) bool
+	// MaxSpan, unless it is 0, exceeds the distance between the queue offsets of the messages.
+	MaxSpan int64
+	Group   string // the consumer group whose traffic is counted, or empty
 	// FurtherGroups receive the same records, which are counted for them too.
 	FurtherGroups []string
 	// ArchiveWait is the longest wait for the archive, after which the status is ArchivePending.
@@ -89,9 +93,6 @@ type Record struct {
 
 	archived bool
 }
-
-// maxScan bounds the units that one Get looks at, so that a filter that matches nothing ends.
-const maxScan = 16384
 
 // ErrTooLargeForReply says that the next message alone exceeds the caller's limit.
 var ErrTooLargeForReply = errdefs.New(errdefs.ResourceExhausted, "MESSAGE_LARGER_THAN_REPLY",
@@ -207,12 +208,6 @@ func (s *Store) mayLag(g *Get, queued int64) bool {
 	return g.QueueOffset >= 0 && g.QueueOffset <= max(queued, r.inherited[queueKey{g.Topic, g.QueueID}])
 }
 
-// selectedUnit is a unit whose record a read takes, unless it has another tag of the same hash.
-type selectedUnit struct {
-	queue.Unit
-	queueOffset int64
-}
-
 // collect fills r.Records and moves r.Next. After an error, r.Next is the first message that was not read.
 func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResult) error {
 	picks, _, err := s.selectUnits(ctx, q, g, r, make([]selectedUnit, 0, 64))
@@ -281,65 +276,6 @@ func (s *Store) fetch(ctx context.Context, picks []selectedUnit) error {
 		spans = append(spans, commitlog.Span{From: p.LogOffset, To: p.End()})
 	}
 	return s.log.Fetch(ctx, spans)
-}
-
-// selectUnits appends the units that a read takes to picks, returns the size of their records, and moves r.Next.
-func (s *Store) selectUnits(
-	ctx context.Context, q *queue.Queue, g *Get, r *GetResult, picks []selectedUnit,
-) (_ []selectedUnit, used int, _ error) {
-	var units [64]queue.Unit
-	first, end := s.log.FirstOffset(), s.log.End()
-	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
-		n, err := g.readUnits(q, r.Next, units[:min(int64(len(units)), r.Max-r.Next)])
-		if err != nil && len(picks) > 0 && !g.NonBlocking { // The next read meets the error.
-			return picks, used, nil
-		}
-		if err != nil || n == 0 {
-			return picks, used, err
-		}
-		scanned += n
-		for _, u := range units[:n] {
-			// A filter must not pass over a unit whose tags code means nothing.
-			wrong := !u.Valid() || u.LogOffset < first || u.LogOffset > end-int64(u.Size)
-			switch size := int(u.Size); {
-			case u.Blank():
-			case wrong && len(picks) > 0:
-				return picks, used, nil
-			case wrong:
-				return nil, 0, fmtQueue(outsideOfLog(u), q, r.Next)
-			case !g.Filter.MatchCode(u.TagsCode):
-			case len(picks) > 0 && (used+size > g.MaxBytes || len(picks) == g.MaxMessages):
-				return picks, used, nil
-			case size > g.MaxFirstBytes:
-				tooLarge := ErrTooLargeForReply.With("queue_offset", r.Next).With("size", size)
-				return nil, 0, tooLarge.With("limit", g.MaxFirstBytes)
-			case g.lacksMemoryFor(size):
-				r.NeededBytes = size
-				return picks, used, nil
-			default:
-				picks, used = append(picks, selectedUnit{u, r.Next}), used+size
-			}
-			r.Next++
-		}
-	}
-	return picks, used, ctx.Err()
-}
-
-func (g *Get) lacksMemoryFor(size int) bool { return g.ReservedBytes > 0 && size > g.ReservedBytes }
-
-// readUnits reads the next units of a queue.
-func (g *Get) readUnits(q *queue.Queue, from int64, units []queue.Unit) (int, error) {
-	if g.NonBlocking {
-		if from-g.QueueOffset > maxScanAtOnce {
-			return 0, ErrWouldBlock
-		}
-		return q.ReadCached(from, units)
-	}
-	n, err := q.Read(from, units)
-	if err != nil { // The error must concern the first unit, and the fault may lie in the next file.
-		return q.Read(from, units[:1])
-	}
-	return n, nil
 }
 
 // nextBuffer returns how many of the first records share a buffer, and their bytes.

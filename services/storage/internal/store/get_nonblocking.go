@@ -21,7 +21,7 @@ var ErrWouldBlock = errors.New("the read may take long")
 // also the search for the cause of a failure.
 func (s *Store) getNonBlocking(ctx context.Context, q *queue.Queue, g *Get, readable int64) (GetResult, error) {
 	lo, hi, known := q.CachedBounds(s.log.FirstOffset(), readable)
-	if !known || g.QueueOffset < lo || g.QueueOffset > hi {
+	if !known || g.QueueOffset < lo || g.QueueOffset > hi || g.Select != nil && hi-g.QueueOffset > int64(g.MaxMessages) {
 		return GetResult{}, ErrWouldBlock
 	}
 	r := GetResult{Status: NoNewMessage, Next: g.QueueOffset, Max: hi}

@@ -9,13 +9,14 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
+	"github.com/tandemlog/tandem/services/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
 
 // maxFilteredScan is how many messages a pull with an SQL92 filter looks at unless its answer is full before. RocketMQ
-// looks at as many. A client has one pull under way for a queue, so this number bounds its speed.
+// looks at as many. It also bounds the span of queue offsets in any answer, because the Java client pauses a queue for
+// 50 ms whenever the messages that it holds span more than 2,000 offsets.
 const maxFilteredScan = 800
 
 // filterScan collects the messages that pass a selector, over several reads.
@@ -36,7 +37,7 @@ func readFiltered(
 	read func(*storagev1.GetRequest) (consume.ReadResult, error),
 ) (consume.ReadResult, error) {
 	s := filterScan{selector: selector, maxMessages: int(req.GetMaxMessages()), bytesLeft: int(req.GetMaxBytes())}
-	for {
+	for first := req.GetQueueOffset(); ; {
 		got, err := read(req)
 		found := err == nil && got.GetStatus() == storagev1.GetStatus_GET_STATUS_FOUND
 		if !found && s.matched != nil {
@@ -50,6 +51,7 @@ func readFiltered(
 			return consume.ReadResult{}, err
 		}
 		next := s.matched.GetNextQueueOffset()
+		s.scanned = int(next - first) // The storage may have passed over messages.
 		hasMore := found && next > req.GetQueueOffset() && next < s.matched.GetMaxQueueOffset()
 		if !hasMore || s.full || s.scanned >= maxFilteredScan || ctx.Err() != nil {
 			break
@@ -76,11 +78,7 @@ func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 		resp.GetNextQueueOffset(), resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()
 	cut := false
 	err := wire.EachRecord(resp, func(raw []byte, v *record.View) {
-		if cut {
-			return
-		}
-		s.scanned++
-		if !matchesSelector(s.selector, v) {
+		if cut || !s.selector.MatchEncoded(v.Properties) {
 			return
 		}
 		size := len(raw)
@@ -93,16 +91,4 @@ func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 	})
 	s.full = cut || s.matchCount == s.maxMessages || s.bytesLeft <= 0
 	return err
-}
-
-func matchesSelector(selector *filter.Selector, v *record.View) bool {
-	if selector == nil {
-		return true
-	}
-	props := map[string]string{}
-	record.EachProperty(v.Properties, func(name, value []byte) bool {
-		props[string(name)] = string(value)
-		return true
-	})
-	return selector.Match(props[record.PropertyTags], props)
 }

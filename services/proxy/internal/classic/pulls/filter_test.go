@@ -7,8 +7,8 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
+	"github.com/tandemlog/tandem/services/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
 
 func TestAFilteredPullAdvancesAsFarAsRocketMQs(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
+	"github.com/tandemlog/tandem/services/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/transport"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
@@ -112,8 +113,12 @@ func (p *pull) readInTurn(
 	if selector == nil {
 		return p.authorizeRecords(p.readPatiently(by, req, room, from.Read))
 	}
+	fetch := from.ReadUnbuffered
+	if len(sub.Expression) <= filter.MaxAtStorage { // The next pull then begins where the storage's answer ends.
+		req.Selector, fetch = []byte(sub.Expression), from.Read
+	}
 	read := func(req *storagev1.GetRequest) (consume.ReadResult, error) {
-		return p.authorizeRecords(p.readPatiently(by, req, room, from.ReadUnbuffered))
+		return p.authorizeRecords(p.readPatiently(by, req, room, fetch))
 	}
 	return readFiltered(p.conn.service.pullContext(), p.reserveFor(req), selector, read)
 }
@@ -146,7 +151,7 @@ func (p *pull) readKey(sub *wire.Subscription, by *coordinator.Serving) sharedRe
 func (p *pull) storageRequest(key sharedReadKey) *storagev1.GetRequest {
 	return &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.maxMessages, MaxBytes: key.maxBytes,
-		TagFilter: key.tags, Group: groupForStats(p.group), ArchiveWaitMs: p.archiveWait(),
+		TagFilter: key.tags, Group: groupForStats(p.group), ArchiveWaitMs: p.archiveWait(), MaxSpan: maxFilteredScan,
 	}
 }
 

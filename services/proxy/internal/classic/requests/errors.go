@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/services/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 

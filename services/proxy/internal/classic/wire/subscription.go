@@ -4,7 +4,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
+	"github.com/tandemlog/tandem/services/internal/filter"
 )
 
 // Subscription is the filter of one consumer for one topic. Clients check tags again, so a tag filter may pass too

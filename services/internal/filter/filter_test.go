@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // testdata/Judge.java says what the file is.
@@ -29,6 +30,9 @@ func TestVerdictsAreRocketMQs(t *testing.T) {
 				p["a"], p["b"], _ = strings.Cut(pair, ",")
 				maps.DeleteFunc(p, func(_, v string) bool { return v == "missing" })
 				v := s.root.eval(message{properties: p})
+				if encoded, whole := encode(p); whole && s.MatchEncoded(encoded) != v.is(true) {
+					t.Errorf("%s: the encoded properties %q give another result", source, encoded)
+				}
 				got = append(got, map[kind]byte{null: 'N', failed: 'X', boolean: "FT"[v.i&1]}[v.kind])
 			}
 		}
@@ -109,4 +113,15 @@ func FuzzParse(f *testing.F) {
 			t.Fatal("the selector and its negation both match")
 		}
 	})
+}
+
+// encode returns properties as a record has them, and whether it can have all of them.
+func encode(properties map[string]string) (encoded []byte, whole bool) {
+	for name, value := range properties {
+		if value == "" {
+			return nil, false
+		}
+		encoded = record.AppendProperty(encoded, name, value)
+	}
+	return encoded, true
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Limits of a selector: bytes, and parentheses or operators within each other. A row of ANDs or ORs is one level.
@@ -11,6 +12,9 @@ const (
 	MaxLength = 1 << 20
 	MaxDepth  = 2000
 )
+
+// MaxAtStorage is the longest selector that a storage parses for a read, in bytes.
+const MaxAtStorage = 1024
 
 // maxOperands bounds the memory of a parsed selector. The strings of an IN do not count. RocketMQ's stack overflows
 // when it evaluates so many.
@@ -59,12 +63,18 @@ func Size(source string) int {
 
 // Match reports whether a message is selected. tag, unless it is empty, is the property TAGS.
 func (s *Selector) Match(tag string, properties map[string]string) bool {
-	return s.root.eval(message{tag, properties}).is(true)
+	return s.root.eval(message{tag: tag, properties: properties}).is(true)
+}
+
+// MatchEncoded is Match for the properties of a record. It keeps none of the bytes.
+func (s *Selector) MatchEncoded(properties []byte) bool {
+	return s.root.eval(message{encoded: properties}).is(true)
 }
 
 type message struct {
 	tag        string
 	properties map[string]string
+	encoded    []byte
 }
 
 // expr is a compiled expression, with what the parser needs to check its use.
@@ -85,6 +95,9 @@ func property(name string) expr {
 		}
 		if s, ok := m.properties[name]; ok {
 			return value{kind: text, s: s}
+		}
+		if b, ok := record.FindProperty(m.encoded, name); ok {
+			return value{kind: text, s: string(b)}
 		}
 		return value{}
 	}}
