@@ -47,6 +47,8 @@ type storageLink struct {
 	lastTryNumber uint64 // It is the number of the last try.
 	queuedTries   []*Try
 	sentTries     map[uint64]*Try
+	gatherer      gatherer
+	holdTimer     *time.Timer // It wakes the link when a hold runs out.
 	expiryTimer   *time.Timer
 	nextExpiry    time.Time // It is the deadline for which the sweeper is set, or zero.
 	closeErr      error     // It says why the link takes no more tries.
@@ -58,16 +60,21 @@ func openLink(key linkKey, progressed func(), run func(context.Context, *storage
 	l := &storageLink{
 		linkKey: key, cancel: cancel, wake: syncx.NewWakeup(), progressed: progressed, sentTries: map[uint64]*Try{},
 	}
+	l.holdTimer = time.AfterFunc(longestHold, l.wake.Send)
+	l.holdTimer.Stop()
 	context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })
 	go func() { cancel(run(ctx, l)) }()
 	return l
 }
 
 // enqueue queues the tries that need not wait for an earlier put of their sender, and returns the others. The caller
-// itself passes on a try that has the link to itself, because waking the link's goroutine would cost more.
+// itself passes on a group that no further try is expected to join, because waking the link's goroutine would cost more.
 func (l *storageLink) enqueue(tries []*Try) (others []*Try) {
-	others, alone := l.addToQueue(tries)
-	if carry := l.carryAtOnce.Load(); alone && carry != nil && l.carrying.TryLock() {
+	others, next := l.addToQueue(tries)
+	if next == leaveLater {
+		return others
+	}
+	if carry := l.carryAtOnce.Load(); next == leaveAtOnce && carry != nil && l.carrying.TryLock() {
 		carried := (*carry)()
 		if l.carrying.Unlock(); carried {
 			return others
@@ -77,12 +84,21 @@ func (l *storageLink) enqueue(tries []*Try) (others []*Try) {
 	return others
 }
 
-// addToQueue also reports whether the link now has just one try.
-func (l *storageLink) addToQueue(tries []*Try) (others []*Try, alone bool) {
+// departure says when the queued tries leave.
+type departure int
+
+const (
+	leaveSoon   departure = iota // The link's goroutine takes them.
+	leaveAtOnce                  // No further try is expected.
+	leaveLater                   // They wait for further tries.
+)
+
+// addToQueue also says when the queued tries leave.
+func (l *storageLink) addToQueue(tries []*Try) (others []*Try, _ departure) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closeErr != nil {
-		return tries, false
+		return tries, leaveSoon
 	}
 	now := time.Now()
 	for _, t := range tries {
@@ -96,7 +112,22 @@ func (l *storageLink) addToQueue(tries []*Try) (others []*Try, alone bool) {
 		l.queuedTries, t.send.Came = append(l.queuedTries, t), now
 		l.scheduleExpiry(t.send.Deadline)
 	}
-	return others, len(l.queuedTries) == 1 && len(l.sentTries) == 0
+	return others, l.nextDeparture(now)
+}
+
+// nextDeparture begins a hold if one is due. The caller holds the lock.
+func (l *storageLink) nextDeparture(now time.Time) departure {
+	wasHolding := l.gatherer.isHolding()
+	switch {
+	case l.gatherer.holds(l.queuedTries, len(l.sentTries), now):
+		if !wasHolding {
+			l.holdTimer.Reset(l.gatherer.patience)
+		}
+		return leaveLater
+	case wasHolding, len(l.queuedTries) == 1 && len(l.sentTries) == 0:
+		return leaveAtOnce
+	}
+	return leaveSoon
 }
 
 // forEachSendGroup passes on the queued tries, with their estimated bytes, until the link is closed or carry fails.
@@ -106,12 +137,16 @@ func (l *storageLink) forEachSendGroup(carry func(group []*sendgroup.Send, size 
 		<-l.wake
 		l.mu.Lock()
 		closed, busy, few := l.closeErr, len(l.sentTries) > 0 || len(group) > 1, len(l.queuedTries) < enoughSends
+		next := l.nextDeparture(time.Now())
 		l.mu.Unlock()
 		if closed != nil {
 			return closed
 		}
-		if busy && few { // The readers of other connections that are ready to run add their sends first.
-			runtime.Gosched()
+		if next == leaveLater {
+			continue
+		}
+		if busy && few && next == leaveSoon {
+			runtime.Gosched() // The readers of other connections that are ready to run add their sends first.
 		}
 		var size int
 		var err error
@@ -129,8 +164,12 @@ func (l *storageLink) forEachSendGroup(carry func(group []*sendgroup.Send, size 
 // takeSendGroup moves the first tries of the queue into an empty group.
 func (l *storageLink) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int) {
 	var expired []*Try
-	messages := 0
+	messages, now := 0, time.Now()
 	l.mu.Lock()
+	if l.gatherer.isHolding() {
+		l.holdTimer.Stop()
+		l.gatherer.release(l.queuedTries, now)
+	}
 	for _, t := range l.queuedTries {
 		if t.failIfContextEnded() {
 			expired = append(expired, t)
@@ -141,7 +180,7 @@ func (l *storageLink) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Sen
 			l.wake.Send()
 			break
 		}
-		t.wasSent, l.sentTries[t.send.Number] = true, t
+		t.wasSent, t.sentAt, l.sentTries[t.send.Number] = true, now, t
 		group, size = append(group, &t.send), size+t.estimatedBytes
 	}
 	l.queuedTries = slices.Delete(l.queuedTries, 0, len(group)+len(expired))
@@ -166,6 +205,13 @@ func (l *storageLink) deliverOutcomes(outcomes []sendgroup.Outcome) {
 			t.err = errWrongAnswer
 		}
 		ended, progress = append(ended, t), progress || t.isConfirmed()
+	}
+	if len(ended) > 0 {
+		now := time.Now()
+		l.gatherer.answered(len(ended)+len(l.sentTries)+len(l.queuedTries), now.Sub(ended[0].sentAt), now)
+		if l.gatherer.isHolding() && l.nextDeparture(now) != leaveLater {
+			l.wake.Send()
+		}
 	}
 	l.mu.Unlock()
 	notifyListeners(ended)

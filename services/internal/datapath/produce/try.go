@@ -36,6 +36,7 @@ type Try struct {
 
 	storageAddr string
 	wasSent     bool // It may have reached the storage.
+	sentAt      time.Time
 	answerLost  bool // Its link has ended without an answer to it.
 	results     []*client.Result
 	timing      *storagev1.SendTiming // It is nil unless the master has taken long.
