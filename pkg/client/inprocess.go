@@ -16,18 +16,18 @@ type InProcess interface {
 }
 
 // endTransaction calls EndTransaction once at the node n. It bypasses gRPC if that node runs in this process.
-func (c *Client) endTransaction(ctx context.Context, n *nodes.Node, e *Ending) (err error) {
+func (c *Client) endTransaction(
+	ctx context.Context, n *nodes.Node, e *Ending,
+) (*storagev1.EndTransactionResponse, error) {
 	var local InProcess
 	if c.o.InProcess != nil {
 		local = c.o.InProcess(n.Addr)
 	}
 	if local == nil {
-		_, err = n.Delivery.EndTransaction(ctx, e)
-		return err
+		return n.Delivery.EndTransaction(ctx, e)
 	}
 	end := func(ctx context.Context) (*storagev1.EndTransactionResponse, error) {
 		return local.EndTransaction(ctx, e)
 	}
-	_, err = nodes.InProcess(ctx, c.nodes.Set, n.Addr, n.Watch(), end)
-	return err
+	return nodes.InProcess(ctx, c.nodes.Set, n.Addr, n.Watch(), end)
 }

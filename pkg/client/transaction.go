@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
@@ -63,11 +65,12 @@ func (p *Producer) EndTransaction(ctx context.Context, group, transactionID stri
 type Ending = storagev1.EndTransactionRequest
 
 // End is like EndTransaction, but lets the caller set every field of the request. Set e.FromCheck if the decision is
-// the answer to a Check.
+// the answer to a Check. Concurrent calls automatically share a request.
 func (p *Producer) End(ctx context.Context, e *Ending) error {
-	return p.repeat(ctx, func(ctx context.Context, n *nodes.Node) error {
-		return p.c.endTransaction(ctx, n, e)
-	})
+	if trace.SpanFromContext(ctx).IsRecording() { // The storage's span belongs into this trace.
+		return p.endAlone(ctx, e)
+	}
+	return p.endInGroup(ctx, e)
 }
 
 // CheckOptions configure Producer.AnswerChecks. Group and Decide are required.

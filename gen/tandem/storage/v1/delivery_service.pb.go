@@ -189,7 +189,10 @@ type EndTransactionRequest struct {
 	// Set it in the answer to a check. The sender's local transaction may still be running then, so such a rollback gives
 	// way to a later commit. Within the first transactionCheckInterval it is not recorded, and the check is repeated.
 	// An answer that comes after the other outcome is OK, and changes nothing.
-	FromCheck     bool `protobuf:"varint,7,opt,name=from_check,json=fromCheck,proto3" json:"from_check,omitempty"`
+	FromCheck bool `protobuf:"varint,7,opt,name=from_check,json=fromCheck,proto3" json:"from_check,omitempty"`
+	// Internal. Up to 127 further transactions, whose ends share this call and its flush. They are not tried if the call
+	// fails for its own transaction.
+	Further       []*EndTransactionRequest `protobuf:"bytes,8,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -273,8 +276,17 @@ func (x *EndTransactionRequest) GetFromCheck() bool {
 	return false
 }
 
+func (x *EndTransactionRequest) GetFurther() []*EndTransactionRequest {
+	if x != nil {
+		return x.Further
+	}
+	return nil
+}
+
 type EndTransactionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Internal. Whether each of the further transactions has ended. A call of its own tells why one has not.
+	FurtherEnded  []bool `protobuf:"varint,1,rep,packed,name=further_ended,json=furtherEnded,proto3" json:"further_ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +319,13 @@ func (x *EndTransactionResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use EndTransactionResponse.ProtoReflect.Descriptor instead.
 func (*EndTransactionResponse) Descriptor() ([]byte, []int) {
 	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *EndTransactionResponse) GetFurtherEnded() []bool {
+	if x != nil {
+		return x.FurtherEnded
+	}
+	return nil
 }
 
 type CheckTransactionsRequest struct {
@@ -1031,7 +1050,7 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\rrecall_handle\x18\x02 \x01(\tR\frecallHandle\"/\n" +
 	"\x0eRecallResponse\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\"\xa2\x02\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\"\xe6\x02\n" +
 	"\x15EndTransactionRequest\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12%\n" +
 	"\x0eproducer_group\x18\x02 \x01(\tR\rproducerGroup\x12?\n" +
@@ -1041,9 +1060,11 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"message_id\x18\x05 \x01(\tR\tmessageId\x12\x14\n" +
 	"\x05topic\x18\x06 \x01(\tR\x05topic\x12\x1d\n" +
 	"\n" +
-	"from_check\x18\a \x01(\bR\tfromCheckB\t\n" +
-	"\a_offset\"\x18\n" +
-	"\x16EndTransactionResponse\"\x87\x01\n" +
+	"from_check\x18\a \x01(\bR\tfromCheck\x12B\n" +
+	"\afurther\x18\b \x03(\v2(.tandem.storage.v1.EndTransactionRequestR\afurtherB\t\n" +
+	"\a_offset\"=\n" +
+	"\x16EndTransactionResponse\x12#\n" +
+	"\rfurther_ended\x18\x01 \x03(\bR\ffurtherEnded\"\x87\x01\n" +
 	"\x18CheckTransactionsRequest\x12%\n" +
 	"\x0eproducer_group\x18\x01 \x01(\tR\rproducerGroup\x12\x1f\n" +
 	"\vproducer_id\x18\x02 \x01(\tR\n" +
@@ -1140,27 +1161,28 @@ var file_tandem_storage_v1_delivery_service_proto_goTypes = []any{
 }
 var file_tandem_storage_v1_delivery_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.storage.v1.EndTransactionRequest.outcome:type_name -> tandem.storage.v1.TransactionOutcome
-	15, // 1: tandem.storage.v1.CheckTransactionsResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	8,  // 2: tandem.storage.v1.RelayChecksRequest.live:type_name -> tandem.storage.v1.LiveProducer
-	6,  // 3: tandem.storage.v1.RelayChecksResponse.check:type_name -> tandem.storage.v1.CheckTransactionsResponse
-	12, // 4: tandem.storage.v1.ListRetriesResponse.groups:type_name -> tandem.storage.v1.GroupRetries
-	16, // 5: tandem.storage.v1.GroupRetries.oldest:type_name -> tandem.storage.v1.MessageHead
-	14, // 6: tandem.storage.v1.DeliveryStatus.oldest_undecided:type_name -> tandem.storage.v1.UndecidedTransaction
-	1,  // 7: tandem.storage.v1.DeliveryService.Recall:input_type -> tandem.storage.v1.RecallRequest
-	3,  // 8: tandem.storage.v1.DeliveryService.EndTransaction:input_type -> tandem.storage.v1.EndTransactionRequest
-	5,  // 9: tandem.storage.v1.DeliveryService.CheckTransactions:input_type -> tandem.storage.v1.CheckTransactionsRequest
-	7,  // 10: tandem.storage.v1.DeliveryService.RelayChecks:input_type -> tandem.storage.v1.RelayChecksRequest
-	10, // 11: tandem.storage.v1.DeliveryService.ListRetries:input_type -> tandem.storage.v1.ListRetriesRequest
-	2,  // 12: tandem.storage.v1.DeliveryService.Recall:output_type -> tandem.storage.v1.RecallResponse
-	4,  // 13: tandem.storage.v1.DeliveryService.EndTransaction:output_type -> tandem.storage.v1.EndTransactionResponse
-	6,  // 14: tandem.storage.v1.DeliveryService.CheckTransactions:output_type -> tandem.storage.v1.CheckTransactionsResponse
-	9,  // 15: tandem.storage.v1.DeliveryService.RelayChecks:output_type -> tandem.storage.v1.RelayChecksResponse
-	11, // 16: tandem.storage.v1.DeliveryService.ListRetries:output_type -> tandem.storage.v1.ListRetriesResponse
-	12, // [12:17] is the sub-list for method output_type
-	7,  // [7:12] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	3,  // 1: tandem.storage.v1.EndTransactionRequest.further:type_name -> tandem.storage.v1.EndTransactionRequest
+	15, // 2: tandem.storage.v1.CheckTransactionsResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	8,  // 3: tandem.storage.v1.RelayChecksRequest.live:type_name -> tandem.storage.v1.LiveProducer
+	6,  // 4: tandem.storage.v1.RelayChecksResponse.check:type_name -> tandem.storage.v1.CheckTransactionsResponse
+	12, // 5: tandem.storage.v1.ListRetriesResponse.groups:type_name -> tandem.storage.v1.GroupRetries
+	16, // 6: tandem.storage.v1.GroupRetries.oldest:type_name -> tandem.storage.v1.MessageHead
+	14, // 7: tandem.storage.v1.DeliveryStatus.oldest_undecided:type_name -> tandem.storage.v1.UndecidedTransaction
+	1,  // 8: tandem.storage.v1.DeliveryService.Recall:input_type -> tandem.storage.v1.RecallRequest
+	3,  // 9: tandem.storage.v1.DeliveryService.EndTransaction:input_type -> tandem.storage.v1.EndTransactionRequest
+	5,  // 10: tandem.storage.v1.DeliveryService.CheckTransactions:input_type -> tandem.storage.v1.CheckTransactionsRequest
+	7,  // 11: tandem.storage.v1.DeliveryService.RelayChecks:input_type -> tandem.storage.v1.RelayChecksRequest
+	10, // 12: tandem.storage.v1.DeliveryService.ListRetries:input_type -> tandem.storage.v1.ListRetriesRequest
+	2,  // 13: tandem.storage.v1.DeliveryService.Recall:output_type -> tandem.storage.v1.RecallResponse
+	4,  // 14: tandem.storage.v1.DeliveryService.EndTransaction:output_type -> tandem.storage.v1.EndTransactionResponse
+	6,  // 15: tandem.storage.v1.DeliveryService.CheckTransactions:output_type -> tandem.storage.v1.CheckTransactionsResponse
+	9,  // 16: tandem.storage.v1.DeliveryService.RelayChecks:output_type -> tandem.storage.v1.RelayChecksResponse
+	11, // 17: tandem.storage.v1.DeliveryService.ListRetries:output_type -> tandem.storage.v1.ListRetriesResponse
+	13, // [13:18] is the sub-list for method output_type
+	8,  // [8:13] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_delivery_service_proto_init() }

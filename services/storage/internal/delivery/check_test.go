@@ -57,7 +57,7 @@ func (r *rig) playChecks(rowAfter, answerTime time.Duration) (checks []string) {
 	answer := func() {
 		e := Ending{ID: id, Group: rigGroup, Checked: true, May: func(string) error { return nil }}
 		e.Commit = time.Since(began) >= rowAfter
-		if err := r.service.End(r.t.Context(), e); err != nil {
+		if _, err := r.service.End(r.t.Context(), e); err != nil {
 			r.t.Error(err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 // Errors of Recall.
@@ -31,7 +32,8 @@ func (s *Service) Recall(ctx context.Context, topic, handle string) (id string, 
 	if now >= h.Due {
 		return "", ErrTooLate
 	}
-	was, err := s.decide(ctx, h.Entry, recalled, func(_ *term, r waiting.Record) (record.Draft, error) {
+	var c confirmation
+	was, err := s.decide(ctx, &c, h.Entry, recalled, func(_ *term, r waiting.Record) (record.Draft, error) {
 		if d, _ := r.Delivered(); d.Topic != topic {
 			return d, ErrNoMessage.WithField("topic").With("topic", topic)
 		}
@@ -39,7 +41,7 @@ func (s *Service) Recall(ctx context.Context, topic, handle string) (id string, 
 		id = string(key)
 		return r.Recalled(now), nil
 	})
-	switch {
+	switch err = cmp.Or(err, c.wait(ctx)); {
 	case err != nil:
 		return "", err
 	case was == waiting.Unknown:
@@ -82,16 +84,35 @@ func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry) (bool, error) 
 // closer checks that the caller may close a record, and makes the record that does it.
 type closer func(*term, waiting.Record) (record.Draft, error)
 
-// decide closes the message of a handle if it is open. It returns the state that it has found, once the outcome is
-// confirmed.
-func (s *Service) decide(ctx context.Context, h waiting.Entry, how outcome, draft closer) (waiting.State, error) {
+// confirmation is the part of the log that must be safe before any of some outcomes is reported.
+type confirmation struct {
+	writer store.Writer // It is that of the first outcome, so a change of the epoch fails them all.
+	end    int64
+}
+
+func (c *confirmation) add(w store.Writer, end int64) {
+	c.writer, c.end = cmp.Or(c.writer, w), max(c.end, end)
+}
+
+func (c *confirmation) wait(ctx context.Context) error {
+	if c.writer == (store.Writer{}) {
+		return nil
+	}
+	return c.writer.Confirm(ctx, c.end)
+}
+
+// decide closes the message of a handle if it is open. It returns the state that it has found, which holds only once
+// the caller has waited for c.
+func (s *Service) decide(
+	ctx context.Context, c *confirmation, h waiting.Entry, how outcome, draft closer,
+) (waiting.State, error) {
 	const attempts = 6
 	for range attempts {
 		t, err := s.currentTerm(ctx)
 		if err != nil {
 			return waiting.Unknown, err
 		}
-		was, err := s.attempt(ctx, t, h, how, draft)
+		was, err := s.attempt(ctx, t, c, h, how, draft)
 		if err == nil || !errors.Is(err, errClosed) && t.table.Err() == nil {
 			return was, err
 		}
@@ -101,7 +122,7 @@ func (s *Service) decide(ctx context.Context, h waiting.Entry, how outcome, draf
 }
 
 func (s *Service) attempt(
-	ctx context.Context, t *term, h waiting.Entry, how outcome, draft closer,
+	ctx context.Context, t *term, c *confirmation, h waiting.Entry, how outcome, draft closer,
 ) (waiting.State, error) {
 	if t.table.State(h.Ref) != waiting.Open { // it may have been put a moment ago
 		if err := s.catchUp(ctx, t); err != nil {
@@ -117,7 +138,8 @@ func (s *Service) attempt(
 	if err != nil {
 		// An outcome that is final needs no record. A provisional one holds once retention has removed its record.
 		if state != waiting.Open && (state != waiting.Provisional || e.Offset < s.log.FirstOffset()) {
-			return state, t.writer.Confirm(ctx, end)
+			c.add(t.writer, end)
+			return state, nil
 		}
 		if t.table.State(e.Ref) != state {
 			return state, errClosed
@@ -135,8 +157,8 @@ func (s *Service) attempt(
 		_, err = s.close(ctx, t, r, reopened, r.Rewritten())
 		err = cmp.Or(err, errClosed)
 	}
-	if err != nil {
-		return state, err
+	if err == nil {
+		c.add(t.writer, end)
 	}
-	return state, t.writer.Confirm(ctx, end)
+	return state, err
 }

@@ -39,10 +39,15 @@ func (r *rig) deleteTopic(topic string) {
 
 func (r *rig) endTransaction(half store.Result, commit bool) error {
 	defer synctest.Wait()
-	return r.service.End(r.t.Context(), Ending{
+	_, err := r.service.End(r.t.Context(), endingOf(half, commit))
+	return err
+}
+
+func endingOf(half store.Result, commit bool) Ending {
+	return Ending{
 		Offset: &half.Offset, MessageID: half.MessageID, Group: rigGroup, Commit: commit,
 		May: func(string) error { return nil },
-	})
+	}
 }
 
 // wantBodies reads queue 0 of a topic from its start.

@@ -175,7 +175,7 @@ func (p *play) call(tx transaction, commit, checked, byOffset bool) string {
 		}
 		e.ID = ticket.Handle()
 	}
-	if err := p.service.End(p.t.Context(), e); err != nil {
+	if _, err := p.service.End(p.t.Context(), e); err != nil {
 		return errdefs.ReasonOf(err)
 	}
 	return ""

@@ -129,14 +129,13 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	if how == committed && s.isDuplicate(r) {
 		how, d = dropped, waiting.DroppedCommit(r.Entry.QueueOffset, time.Now().UnixMilli())
 	}
-	ops := t.opsAfter(r.Entry, how)
-	end, err := t.writer.Append(ctx, d)
+	var ops []record.Draft // Without them, RocketMQ checks the transaction once more.
+	for _, half := range t.opsAfter(r.Entry, how) {
+		ops = append(ops, waiting.Op(half, time.Now().UnixMilli()))
+	}
+	end, err := t.writer.Append(ctx, d, ops...)
 	if err != nil {
 		return 0, err
-	}
-	for _, half := range ops {
-		opEnd, _ := t.writer.Append(ctx, waiting.Op(half, time.Now().UnixMilli())) // else RocketMQ checks it once more
-		end = max(end, opEnd)
 	}
 	t.closing[subjectOf(r.Entry)] = closing{end, how}
 	if r.Entry.Queue == waiting.Halves && how != moved {

@@ -47,9 +47,17 @@ type Ending struct {
 }
 
 // End commits a transaction, or rolls it back. A commit also overrides a rollback that has answered a check, and a
-// give-up.
-func (s *Service) End(ctx context.Context, e Ending) error {
-	err := s.end(ctx, e)
+// give-up. If it succeeds, the further transactions share its wait for the disk and the slaves. It reports which of
+// these have ended.
+func (s *Service) End(ctx context.Context, e Ending, further ...Ending) (ended []bool, _ error) {
+	var c confirmation
+	err := s.end(ctx, &c, e)
+	for i := 0; i < len(further) && err == nil; i++ {
+		ended = append(ended, s.end(ctx, &c, further[i]) == nil)
+	}
+	if err := c.wait(ctx); err != nil {
+		return nil, err
+	}
 	if e.Commit && errors.Is(err, ErrNoTransaction) {
 		if n := s.unknownCommits.Add(1); n <= 16 || n&(n-1) == 0 {
 			s.o.Log.WarnContext(ctx, "a commit names a transaction that this log does not have any more, or never had",
@@ -57,10 +65,10 @@ func (s *Service) End(ctx context.Context, e Ending) error {
 				"so_far", n)
 		}
 	}
-	return err
+	return ended, err
 }
 
-func (s *Service) end(ctx context.Context, e Ending) error {
+func (s *Service) end(ctx context.Context, c *confirmation, e Ending) error {
 	h, err := s.transactionOf(ctx, e)
 	if err != nil {
 		return err
@@ -69,7 +77,7 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 	if e.Commit {
 		how = committed
 	}
-	was, err := s.decide(ctx, h.Entry, how, func(t *term, r waiting.Record) (record.Draft, error) {
+	was, err := s.decide(ctx, c, h.Entry, how, func(t *term, r waiting.Record) (record.Draft, error) {
 		if err := e.May(r.Topic()); err != nil {
 			return record.Draft{}, err
 		}

@@ -48,7 +48,8 @@ func (r *rig) commitUndecided() {
 	}
 	u := s.OldestUndecided[0]
 	commit := Ending{ID: u.ID, Group: u.Group, Commit: true, May: func(string) error { return nil }}
-	r.must(r.service.End(r.t.Context(), commit))
+	_, err := r.service.End(r.t.Context(), commit)
+	r.must(err)
 	r.must(r.service.catchUp(r.t.Context(), r.service.shownTerm.Load()))
 	if s := r.service.Status(); s.Undecided+s.Halves != 0 || len(s.OldestUndecided) > 0 {
 		r.t.Errorf("after the commit: %+v", s)

@@ -16,6 +16,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
+const maxFurtherEndings = 127
+
 // Delivery implements DeliveryService.
 type Delivery struct {
 	storagev1.UnimplementedDeliveryServiceServer
@@ -36,12 +38,32 @@ func (s *Delivery) Recall(ctx context.Context, req *storagev1.RecallRequest) (*s
 func (s *Delivery) EndTransaction(
 	ctx context.Context, req *storagev1.EndTransactionRequest,
 ) (*storagev1.EndTransactionResponse, error) {
-	commit := req.GetOutcome() == storagev1.TransactionOutcome_TRANSACTION_OUTCOME_COMMIT
-	if !commit && req.GetOutcome() != storagev1.TransactionOutcome_TRANSACTION_OUTCOME_ROLLBACK {
-		return nil, errdefs.Invalid("outcome", "%v is neither a commit nor a roll back", req.GetOutcome())
+	if n := len(req.GetFurther()); n > maxFurtherEndings {
+		return nil, errdefs.Invalid("further", "has %d entries, more than %d", n, maxFurtherEndings)
 	}
 	who := authz.From(ctx)
-	err := s.Service.End(ctx, delivery.Ending{
+	var all []delivery.Ending
+	for _, one := range append([]*storagev1.EndTransactionRequest{req}, req.GetFurther()...) {
+		e, err := endingOf(who, one)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, e)
+	}
+	ended, err := s.Service.End(ctx, all[0], all[1:]...)
+	if err != nil {
+		return nil, err
+	}
+	who.Checks() // a transaction that has ended, and whose record is removed, has no topic any more
+	return &storagev1.EndTransactionResponse{FurtherEnded: ended}, nil
+}
+
+func endingOf(who *authz.Caller, req *storagev1.EndTransactionRequest) (delivery.Ending, error) {
+	commit := req.GetOutcome() == storagev1.TransactionOutcome_TRANSACTION_OUTCOME_COMMIT
+	if !commit && req.GetOutcome() != storagev1.TransactionOutcome_TRANSACTION_OUTCOME_ROLLBACK {
+		return delivery.Ending{}, errdefs.Invalid("outcome", "%v is neither a commit nor a roll back", req.GetOutcome())
+	}
+	return delivery.Ending{
 		ID: req.GetTransactionId(), Offset: req.Offset, MessageID: req.GetMessageId(), Group: req.GetProducerGroup(),
 		Commit: commit, Checked: req.GetFromCheck(),
 		May: func(topic string) error {
@@ -50,12 +72,7 @@ func (s *Delivery) EndTransaction(
 			}
 			return who.CheckFound(rights.Pub, rights.Topic(topic), "the topic of the transaction")
 		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	who.Checks() // a transaction that has ended, and whose record is removed, has no topic any more
-	return &storagev1.EndTransactionResponse{}, nil
+	}, nil
 }
 
 // CheckTransactions implements DeliveryService.

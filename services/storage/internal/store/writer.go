@@ -38,25 +38,37 @@ func (s *Store) Writer() (Writer, error) {
 // Append appends a record and returns its end. It does not wait for room, so a caller of many appends calls AwaitRoom
 // before each. The topic table and maxMessageSize have judged the message at its put,
 // and are not asked again. An error of class InvalidArgument says that this record will never be taken.
-func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err error) {
-	s := w.s
+// The records behind it share its write. They are stored only if it is, and their failure is not reported.
+func (w Writer) Append(ctx context.Context, d record.Draft, behind ...record.Draft) (end int64, err error) {
+	s, further := w.s, make([]Put, len(behind))
 	if len(d.Properties) > record.MaxProperties {
 		return 0, errdefs.Invalid("properties", "take %d bytes, more than a record holds", len(d.Properties))
 	}
 	if s.queues.Batched(d.Topic) {
 		return 0, errdefs.Invalid("topic", "%s is of RocketMQ's type BatchCQ", d.Topic)
 	}
-	d.StoreHost, d.BornHost = s.o.StoreHost, cmp.Or(d.BornHost, s.o.StoreHost)
 	g := s.newGroup()
-	g.requiredEpoch, g.draft, g.one = w.epoch, d, Put{Context: ctx}
+	g.requiredEpoch, g.draft, g.one = w.epoch, w.withHosts(d), Put{Context: ctx}
 	e := g.newEntry(&g.one)
 	if err = s.collectLightQueues(&g.draft, 0, e); err == nil {
 		g.encode(e, s.o.AppendPropCRC && len(g.draft.Properties)+record.CRCSize < record.MaxProperties)
+		for i := range behind {
+			g.draft, further[i] = w.withHosts(behind[i]), Put{Context: ctx, After: &g.one}
+			g.encode(g.newEntry(&further[i]), s.o.AppendPropCRC)
+		}
 		g.append()
 	}
 	end, err = g.one.Pending.next, cmp.Or(err, g.one.Err, g.one.Pending.Err)
+	for i := range further {
+		end = max(end, further[i].Pending.next)
+	}
 	g.release()
 	return end, err
+}
+
+func (w Writer) withHosts(d record.Draft) record.Draft {
+	d.StoreHost, d.BornHost = w.s.o.StoreHost, cmp.Or(d.BornHost, w.s.o.StoreHost)
+	return d
 }
 
 // Confirm waits until the log up to end is as safe as a message with PUT_OK.

@@ -127,6 +127,9 @@ func (t *Table) State(r Ref) State {
 
 // Find returns the record of a handle, or the later one that has replaced it.
 func (t *Table) Find(handle Entry) (found Entry, state State, err error) {
+	if e, ok := t.recentlyOpened(handle); ok {
+		return e, Open, nil
+	}
 	err = t.each(handle.Ref, true, func(e Entry) bool {
 		if e.Key != handle.Key {
 			return e.Ref != handle.Ref // else the handle is of another log
@@ -135,6 +138,15 @@ func (t *Table) Find(handle Entry) (found Entry, state State, err error) {
 		return state < Marked
 	})
 	return found, state, cmp.Or(err, t.Err())
+}
+
+// recentlyOpened is Find for the usual end of a transaction, whose half record is new and open.
+func (t *Table) recentlyOpened(handle Entry) (Entry, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e, p := t.recent[uint64(handle.QueueOffset)%keptEntries], t.page(handle.Ref)
+	isSame := e.Size > 0 && e.Ref == handle.Ref && e.Key == handle.Key
+	return e, isSame && t.err == nil && p != nil && p.state(e.QueueOffset) == Open
 }
 
 // Each calls visit with the open records of a queue, in its order, until that returns false. It holds no lock

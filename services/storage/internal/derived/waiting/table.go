@@ -14,6 +14,8 @@ const (
 	Never int64 = math.MaxInt64
 	// keptPages is how many pages without an open entry stay for Find, of half messages and of timers each.
 	keptPages = 4096
+	// keptEntries is how many entries Find can return without the read of a page.
+	keptEntries = 1024
 )
 
 // Table says which records wait in the log below End. It only moves forward: where the index has to go back it makes
@@ -30,6 +32,7 @@ type Table struct {
 	retries map[Ref]Retry
 	halves  transactions
 	groups  groupRetries
+	recent  [keptEntries]Entry // It has the newest half records, by their queue offsets.
 	// lacksGroups says that the table was loaded from a snapshot without groups: see findRetries.
 	lacksGroups bool
 	// lacksSerials says that it was loaded from a snapshot of a release without serials: see metSerials.
@@ -101,7 +104,9 @@ func (t *Table) apply(e event) {
 		}
 		t.lists[e.Queue].last = e.Entry
 		if e.action == actionOpen {
-			t.add(e.Entry)
+			if t.add(e.Entry); e.Queue == Halves {
+				t.recent[e.QueueOffset%keptEntries] = e.Entry
+			}
 			t.groups.add(e.group, e.Ref, e.Due)
 		}
 	case actionClose:

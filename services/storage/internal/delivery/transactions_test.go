@@ -1,0 +1,34 @@
+package delivery
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+func TestEachTransactionOfAGroupHasItsOwnOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, halves := newRig(t), map[string]store.Result{}
+		for _, body := range []string{"first", "rolled back", "foreign", "last"} {
+			halves[body] = r.send(plainTopic, body, halfProperties)
+		}
+		foreign, last := endingOf(halves["foreign"], true), endingOf(halves["last"], true)
+		foreign.Group = "another"
+		if ended, err := r.service.End(t.Context(), foreign, last); !errors.Is(err, ErrWrongGroup) || len(ended) > 0 {
+			t.Errorf("a group whose first ending is refused ends with %v, %v", ended, err)
+		}
+		synctest.Wait()
+		r.wantBodies(plainTopic, false)
+
+		ended, err := r.service.End(t.Context(), endingOf(halves["first"], true),
+			endingOf(halves["rolled back"], false), foreign, endingOf(halves["rolled back"], true), last, last)
+		if want := []bool{true, false, false, true, true}; err != nil || !slices.Equal(ended, want) {
+			t.Errorf("the further transactions have ended: %v, want %v; error: %v", ended, want, err)
+		}
+		synctest.Wait()
+		r.wantBodies(plainTopic, false, "first", "last")
+	})
+}
