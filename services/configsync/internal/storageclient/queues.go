@@ -44,6 +44,9 @@ type Bounds struct {
 
 func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.ArchivedAfterMax > 0 }
 
+// IsUnknownStart reports whether a first offset may be too low, because the archive's beginning is not known yet.
+func (b Bounds) IsUnknownStart(first int64) bool { return b.MinUnknown && first < b.LocalMin() }
+
 // LocalMin returns the first offset in the storage's log.
 func (b Bounds) LocalMin() int64 { return b.Min + b.ArchivedCount }
 

@@ -168,11 +168,22 @@ func (s *session) hasSkippedBacklog(q groupQueue, first int64) bool {
 
 // firstAndStartOffsets returns the first offsets of a queue or of allQueues, and where a new group would start there.
 func (s *session) firstAndStartOffsets(ctx context.Context, q groupQueue) (firsts, starts map[int32]int64, err error) {
-	firsts, err = s.startOffsets(ctx, q.topic, q.id, earliest)
+	ends, err := s.listBounds(ctx, q.topic, q.id, 0)
+	if err != nil {
+		return nil, nil, storageError(err)
+	}
+	return s.firstAndStartOffsetsIn(ctx, ends, q)
+}
+
+// firstAndStartOffsetsIn is firstAndStartOffsets for a caller that has just listed the bounds.
+func (s *session) firstAndStartOffsetsIn(
+	ctx context.Context, ends storageclient.BoundsByTopic, q groupQueue,
+) (firsts, starts map[int32]int64, err error) {
+	firsts, err = s.startOffsetsIn(ctx, ends, q.topic, q.id, earliest)
 	if err != nil || isRetryTopic(q.topic) { // no retry is skipped
 		return firsts, firsts, err
 	}
-	starts, err = s.startOffsets(ctx, q.topic, q.id, s.startPosition(q.group, 0))
+	starts, err = s.startOffsetsIn(ctx, ends, q.topic, q.id, s.startPosition(q.group, 0))
 	return firsts, starts, err
 }
 
@@ -200,15 +211,16 @@ func (s *session) fillStartPosition(ctx context.Context, q groupQueue, started b
 	if !started && !s.owner.isSoleCoordinator() { // Whether a new group needs a master depends on all queues.
 		asked.id = allQueues
 	}
-	firsts, starts, err := s.firstAndStartOffsets(ctx, asked)
+	ends, err := s.listBounds(ctx, q.topic, asked.id, 0)
+	if err != nil {
+		return storageError(err)
+	}
+	firsts, starts, err := s.firstAndStartOffsetsIn(ctx, ends, asked)
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return err
 	}
 	resp.FirstOffset = firsts[q.id]
-	resp.FirstOffsetUnknown, err = s.isFirstOffsetUnknown(ctx, q.topic, q.id, map[int32]int64{q.id: firsts[q.id]})
-	if err != nil {
-		return err
-	}
+	resp.FirstOffsetUnknown = ends[q.topic][q.id].IsUnknownStart(firsts[q.id])
 	resp.Started = started && !s.hasSkippedBacklog(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
 	resp.StartNeedsMaster = !started && !isRetryTopic(q.topic) && s.owner.newGroupNeedsMaster(q.group, firsts, starts)

@@ -204,11 +204,18 @@ func (s *session) startOffsets(
 	if err != nil {
 		return nil, storageError(err)
 	}
+	return s.startOffsetsIn(ctx, ends, topic, queue, start)
+}
+
+// startOffsetsIn is startOffsets for a caller that has just listed the bounds.
+func (s *session) startOffsetsIn(
+	ctx context.Context, ends storageclient.BoundsByTopic, topic string, queue int32, start configsyncv1.StartPosition,
+) (map[int32]int64, error) {
 	if len(ends[topic]) == 0 && s.opts.Tables.Snapshot(entry.Topics).Topic(topic) == nil {
 		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
 	}
 	var old storageclient.BoundsByTopic
-	if dependsOnAge := start != earliest && start != latest && start != localFirst; dependsOnAge {
+	if dependsOnAge := start != earliest && start != latest && start != localFirst; dependsOnAge && len(ends[topic]) > 0 {
 		log, err := s.opts.Storage.LogState(ctx)
 		if err == nil && log.ReadableOffset > recentBytes {
 			old, err = s.listBounds(ctx, topic, queue, log.ReadableOffset-recentBytes)
@@ -242,31 +249,17 @@ func (s *session) startOffsets(
 func (s *session) exactStartOffsets(
 	ctx context.Context, topic string, start configsyncv1.StartPosition,
 ) (map[int32]int64, error) {
-	starts, err := s.startOffsets(ctx, topic, allQueues, start)
-	if err != nil || start != earliest {
-		return starts, err
-	}
-	unknown, err := s.isFirstOffsetUnknown(ctx, topic, allQueues, starts)
-	if unknown {
-		return nil, storageclient.ErrArchiveUnavailable.With("topic", topic)
-	}
-	return starts, err
-}
-
-// isFirstOffsetUnknown reports whether one of these first offsets may lie before the first message of the archive.
-func (s *session) isFirstOffsetUnknown(
-	ctx context.Context, topic string, queue int32, firsts map[int32]int64,
-) (bool, error) {
-	ends, err := s.listBounds(ctx, topic, queue, 0)
+	ends, err := s.listBounds(ctx, topic, allQueues, 0)
 	if err != nil {
-		return false, storageError(err)
+		return nil, storageError(err)
 	}
-	for id, first := range firsts {
-		if b := ends[topic][id]; b.MinUnknown && first < b.LocalMin() {
-			return true, nil
+	starts, err := s.startOffsetsIn(ctx, ends, topic, allQueues, start)
+	for id, first := range starts {
+		if start == earliest && ends[topic][id].IsUnknownStart(first) {
+			return nil, storageclient.ErrArchiveUnavailable.With("topic", topic)
 		}
 	}
-	return false, nil
+	return starts, err
 }
 
 // rewindStarts lowers starts to the first messages that were stored since a time, except in a deleted topic.

@@ -236,30 +236,45 @@ func leasedCountsByQueue(ctx context.Context, b *broker, group string) map[queue
 
 // fillLastStoreTimes sets LastConsumedStoreTime. `brokerConsumeStats` prints only the rows that have it.
 func fillLastStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
-	var timed []*queueProgress
-	for i := range rows {
-		if row := &rows[i]; row.ConsumerOffset > 0 && row.queue.QueueID >= 0 {
-			timed = append(timed, row)
+	lasts := make([]*storagev1.QueuePosition, len(rows))
+	for i, row := range rows {
+		lasts[i] = &storagev1.QueuePosition{
+			Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.ConsumerOffset - 1,
 		}
 	}
-	for part := range slices.Chunk(timed, maxHeads) {
+	times, err := fetchStoreTimes(ctx, b, lasts)
+	for i, at := range times {
+		rows[i].LastConsumedStoreTime = at
+	}
+	return err
+}
+
+// fetchStoreTimes returns when the messages at some positions were stored, or 0 where there is none.
+func fetchStoreTimes(ctx context.Context, b *broker, positions []*storagev1.QueuePosition) ([]int64, error) {
+	var asked []int
+	for i, at := range positions {
+		if at.GetQueueOffset() >= 0 && at.GetQueueId() >= 0 {
+			asked = append(asked, i)
+		}
+	}
+	times := make([]int64, len(positions))
+	for part := range slices.Chunk(asked, maxHeads) {
 		req := &storagev1.GetHeadsRequest{}
-		for _, row := range part {
-			req.Positions = append(req.Positions,
-				&storagev1.QueuePosition{Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.ConsumerOffset - 1})
+		for _, i := range part {
+			req.Positions = append(req.Positions, positions[i])
 		}
 		ask := func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
 			return m.GetHeads(ctx, req)
 		}
 		resp, err := brokers.AskMaster(ctx, b, ask)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
-			part[i].LastConsumedStoreTime = head.GetStoreTimestamp()
+			times[part[i]] = head.GetStoreTimestamp()
 		}
 	}
-	return nil
+	return times, nil
 }
 
 const (

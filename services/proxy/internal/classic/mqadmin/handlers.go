@@ -30,11 +30,18 @@ type Handlers struct {
 	core    *core.Core
 	clients *clients.Service
 	brokers []*broker
+	// These have an entry for each broker group.
+	topicNames  []versioned[[]string]
+	topicTables []versioned[[]byte]
 }
 
 // New makes the handlers.
 func New(o Options, env *requests.Env, c *clients.Service) *Handlers {
-	return &Handlers{options: o, env: env, core: env.Core, clients: c, brokers: env.Brokers.All()}
+	all := env.Brokers.All()
+	return &Handlers{
+		options: o, env: env, core: env.Core, clients: c, brokers: all,
+		topicNames: make([]versioned[[]string], len(all)), topicTables: make([]versioned[[]byte], len(all)),
+	}
 }
 
 type (

@@ -22,9 +22,6 @@ import (
 
 // This file has the requests that describe the cluster and its topics. Tools add up the answers of a route's addresses.
 
-// maxTimestampedQueues bounds the queues for which topicStats reads the store time of the last message.
-const maxTimestampedQueues = 256
-
 func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) {
 	name, err := h.core.AskClusterName(ctx)
 	if err != nil {
@@ -41,19 +38,20 @@ func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) 
 
 // topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
 func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
-	lists, errs := route.AskAll(h.env.Brokers.Reachable(), func(b *broker) (names []string, _ error) {
-		err := b.ConfigClient().Topics().List(ctx, "", "", func(t *config.Topic) error {
-			if r.Caller.MaySeeRoute(t.GetName()) {
+	lists, errs := route.AskAll(h.env.Brokers.Reachable(), func(b *broker) ([]string, error) {
+		return h.topicNames[b.Index].get(ctx, b.ConfigClient().Topics().Version, func() (names []string, _ error) {
+			err := b.ConfigClient().Topics().List(ctx, "", "", func(t *config.Topic) error {
 				names = append(names, t.GetName())
-			}
-			return nil
+				return nil
+			})
+			return names, err
 		})
-		return names, err
 	})
 	if err := cmp.Or(errs...); err != nil {
 		return answer{}, err
 	}
 	names := append([]string{}, slices.Concat(lists...)...)
+	names = slices.DeleteFunc(names, func(name string) bool { return !r.Caller.MaySeeRoute(name) })
 	slices.Sort(names)
 	return wire.JSONAnswer(object{"topicList": slices.Compact(names)})
 }
@@ -72,39 +70,55 @@ func (h *Handlers) topicsOfCluster(ctx context.Context, r *request) (answer, err
 
 // topicTable shows the type MIXED, which auto-created topics have, as NORMAL. The Dashboard lists no MIXED topic.
 func (h *Handlers) topicTable(ctx context.Context, r *request) (answer, error) {
-	a, err := h.exportTable(ctx, r, configsyncv1.Kind_KIND_TOPICS, rights.Topic)
-	a.Body = bytes.ReplaceAll(a.Body, []byte(`"message.type":"MIXED"`), []byte(`"message.type":"NORMAL"`))
-	return a, err
-}
-
-func (h *Handlers) groupTable(ctx context.Context, r *request) (answer, error) {
-	return h.exportTable(ctx, r, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS, rights.Group)
-}
-
-// exportTable answers with the topic or group table in the format of RocketMQ's config file.
-func (h *Handlers) exportTable(
-	ctx context.Context, r *request, kind config.Kind, resource func(string) rights.Resource,
-) (answer, error) {
-	tables := r.Broker().ConfigClient()
+	b := r.Broker()
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	master, err := tables.FindMaster(ctx)
+	file, err := h.topicTables[b.Index].get(ctx, b.ConfigClient().Topics().Version, func() ([]byte, error) {
+		file, err := exportTable(ctx, b, configsyncv1.Kind_KIND_TOPICS)
+		return bytes.ReplaceAll(file, []byte(`"message.type":"MIXED"`), []byte(`"message.type":"NORMAL"`)), err
+	})
 	if err != nil {
 		return answer{}, err
 	}
-	admin, err := tables.Admin(master)
+	return h.visibleTable(r, file, rights.Topic)
+}
+
+func (h *Handlers) groupTable(ctx context.Context, r *request) (answer, error) {
+	b := r.Broker()
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	file, err := exportTable(ctx, b, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
 	if err != nil {
 		return answer{}, err
+	}
+	return h.visibleTable(r, file, rights.Group)
+}
+
+// exportTable returns the topic or group table in the format of RocketMQ's config file.
+func exportTable(ctx context.Context, b *broker, kind config.Kind) ([]byte, error) {
+	master, err := b.ConfigClient().FindMaster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	admin, err := b.ConfigClient().Admin(master)
+	if err != nil {
+		return nil, err
 	}
 	files, err := admin.Export(ctx, kind)
 	if err != nil || len(files) == 0 {
-		return answer{}, cmp.Or(err, wire.Refuse(wire.SystemError, "config sync has sent no table"))
+		return nil, cmp.Or(err, wire.Refuse(wire.SystemError, "config sync has sent no table"))
 	}
+	return files[0].Data, nil
+}
+
+// visibleTable answers with the part of a table's file that the caller may see.
+func (h *Handlers) visibleTable(r *request, file []byte, resource func(string) rights.Resource) (answer, error) {
 	if r.Caller.May(rights.Get, h.core.Gate.ClusterResource()) {
-		return answer{Body: files[0].Data}, nil
+		return answer{Body: file}, nil
 	}
-	body, err := keepVisibleEntries(files[0].Data, func(name string) bool { return maySee(r, resource(name)) })
+	body, err := keepVisibleEntries(file, func(name string) bool { return maySee(r, resource(name)) })
 	return answer{Body: body}, err
 }
 
@@ -184,16 +198,20 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	var table wire.OffsetTable
 	for b, data := range byBroker {
 		ends, err := fetchQueueBounds(ctx, b, topic)
-		for id := range max(config.ServedQueues(data.Config), data.Config.GetWriteQueues()) {
-			var last int64
-			if err == nil && id < maxTimestampedQueues {
-				last, err = b.StoreTime(ctx, topic, id, ends[id].max-1)
-			}
-			table.Add(b.MessageQueue(topic, id),
-				object{"minOffset": ends[id].min, "maxOffset": ends[id].max, "lastUpdateTimestamp": last})
-		}
 		if err != nil {
 			return answer{}, err
+		}
+		lasts := make([]*storagev1.QueuePosition, max(config.ServedQueues(data.Config), data.Config.GetWriteQueues()))
+		for id := range int32(len(lasts)) {
+			lasts[id] = &storagev1.QueuePosition{Topic: topic, QueueId: id, QueueOffset: ends[id].max - 1}
+		}
+		times, err := fetchStoreTimes(ctx, b, lasts)
+		if err != nil {
+			return answer{}, err
+		}
+		for id := range int32(len(lasts)) {
+			table.Add(b.MessageQueue(topic, id),
+				object{"minOffset": ends[id].min, "maxOffset": ends[id].max, "lastUpdateTimestamp": times[id]})
 		}
 	}
 	tps, err := meanMessageRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
