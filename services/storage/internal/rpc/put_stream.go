@@ -66,13 +66,14 @@ func (s *MessageServer) PutStream(stream putStream) error {
 	}
 	in.ahead.keep(received{req: first})
 	go in.run(ctx, cancel)
+	var last store.Pending
 	for sent := uint64(0); ; {
 		select {
 		case ps, more := <-in.appended:
 			if !more {
 				return in.ended()
 			}
-			answer, err := s.answer(ctx, ps)
+			answer, err := s.answer(ctx, ps, &last)
 			if err != nil {
 				return err
 			}
@@ -117,21 +118,27 @@ func flushOf(req *storagev1.PutStreamRequest) time.Duration {
 	return max(req.GetFlushTimeout().AsDuration(), 0)
 }
 
-// answer waits for the results of what was appended.
-func (s *MessageServer) answer(ctx context.Context, ps []store.Pending) (*storagev1.PutStreamResponse, error) {
+// answer waits for the results of what was appended. It keeps the stream's last stored put in last.
+func (s *MessageServer) answer(
+	ctx context.Context, ps []store.Pending, last *store.Pending,
+) (*storagev1.PutStreamResponse, error) {
 	answer := &storagev1.PutStreamResponse{Results: make([]*storagev1.PutResult, len(ps))}
 	results := make([]storagev1.PutResult, len(ps)) // One allocation serves all results.
 	waits := [2]context.Context{ctx, ctx}           // The first message has its own context.
 	if tracing.Recorded(ctx) {                      // They travel together, so only the first one's waits have spans.
 		waits[1] = tracing.Untraced(ctx)
 	}
+	earlier := last
 	for i := range ps {
 		r := ps[i].Result
 		if r.Status != postponed {
-			ps[i].Follow(&ps[max(i-1, 0)])
+			ps[i].Follow(earlier)
 			var err error
 			if r, err = s.store.Finish(waits[min(i, 1)], &ps[i]); err != nil {
 				return nil, err
+			}
+			if r.Offset >= 0 {
+				earlier = &ps[i]
 			}
 		}
 		setResult(&results[i], &r)
@@ -140,6 +147,7 @@ func (s *MessageServer) answer(ctx context.Context, ps []store.Pending) (*storag
 		}
 		answer.Results[i] = &results[i]
 	}
+	*last = *earlier
 	linkTrace(ctx, false, answer.Results...)
 	s.traceStreamLate(ctx, ps)
 	return answer, nil

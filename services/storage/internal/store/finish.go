@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -64,7 +63,7 @@ func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
 		return nil
 	}
 	err := p.flushed.WaitUntil(ctx, p.next, p.flushBy)
-	p.stages.Flush = time.Since(cmp.Or(p.appendedAt, p.began))
+	p.stages.Flush = time.Since(p.waitsFrom())
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:

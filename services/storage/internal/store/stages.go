@@ -16,12 +16,17 @@ type Stages struct {
 	Queue, Write, Flush, Slaves time.Duration
 	// AwaitedSlaves has the ids of the slaves that had not confirmed the put halfway through a long wait, or later.
 	AwaitedSlaves []string
+
+	awaitedFor time.Duration // It says how long after the append the wait for AwaitedSlaves has ended.
 }
+
+// waitsFrom returns when the put has begun to wait for the flush and for slaves.
+func (p *Pending) waitsFrom() time.Time { return cmp.Or(p.appendedAt, p.began) }
 
 // Stages returns the times of a put that Finish has just concluded.
 func (p *Pending) Stages() Stages {
 	stages := p.stages
-	switch rest := time.Since(cmp.Or(p.appendedAt, p.began)) - stages.Flush; {
+	switch rest := time.Since(p.waitsFrom()) - stages.Flush; {
 	case p.Offset < 0:
 	case p.acked != nil && p.Status != FlushDiskTimeout:
 		stages.Slaves = rest
@@ -34,9 +39,16 @@ func (p *Pending) Stages() Stages {
 // Came returns when the put reached the store.
 func (p *Pending) Came() time.Time { return cmp.Or(p.began, time.Now()) }
 
-// Follow says that Finish comes to this put only after an earlier one of its group, whose waits it has shared.
+// Follow says that Finish comes to this put only after an earlier one. The put has shared those waits of the earlier
+// one that have ended after its own append.
 func (p *Pending) Follow(earlier *Pending) {
-	p.stages.Flush, p.stages.AwaitedSlaves = earlier.stages.Flush, earlier.stages.AwaitedSlaves
+	later := p.waitsFrom().Sub(earlier.waitsFrom())
+	if flush := earlier.stages.Flush; flush > max(later, 0) && p.flushed != nil {
+		p.stages.Flush = flush - later
+	}
+	if awaited := earlier.stages.awaitedFor; awaited > max(later, 0) && p.acked != nil {
+		p.stages.AwaitedSlaves, p.stages.awaitedFor = earlier.stages.AwaitedSlaves, awaited-later
+	}
 }
 
 // awaitSlaves waits for the confirmations of a put. After each doubling of a long wait it looks who has confirmed, as
@@ -55,7 +67,7 @@ func (s *Store) awaitSlaves(ctx context.Context, p *Pending) error {
 			continue
 		}
 		if looked {
-			p.stages.AwaitedSlaves = s.addReturned(p, confirmed, missing)
+			p.stages.AwaitedSlaves, p.stages.awaitedFor = s.addReturned(p, confirmed, missing), time.Since(p.waitsFrom())
 		}
 		return err
 	}
