@@ -79,9 +79,12 @@ func (a *app) withProxyAPI(ctx context.Context, f func(*adminAPI) error) (served
 }
 
 // connections returns an empty pool with the user's TLS settings and credentials.
-func (a *app) connections() (*grpcx.Conns, error) {
+func (a *app) connections() (*grpcx.Conns, error) { return a.connectionsAs(a.credentials) }
+
+// connectionsAs is connections with other credentials, which may be nil.
+func (a *app) connectionsAs(who grpcx.Credentials) (*grpcx.Conns, error) {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
-		TLS: a.tls, Credentials: a.credentials, MaxMessage: int(a.maxMessage), Timeout: a.timeout, Network: a.network,
+		TLS: a.tls, Credentials: who, MaxMessage: int(a.maxMessage), Timeout: a.timeout, Network: a.network,
 	})
 	if err != nil {
 		return nil, err

@@ -110,6 +110,7 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 		f.Operator, o.Credentials = operator.get, nil
 	}
 	f.Open, f.CheckAdmin = consoleOpener(addresses, o), adminCheck(o)
+	f.UsageAt = func(proxy string) console.UsageLister { return proxyUsage{a, proxy} }
 	if err := a.checkConsoleAddresses(ctx, addresses, f.Open); err != nil {
 		return err
 	}

@@ -65,3 +65,37 @@ func createTopicAt(t *testing.T, console, name string) string {
 	}
 	return page
 }
+
+// The compose file's console has no key, and its proxy serves the admin API to everyone.
+func TestAConsoleWithoutTheKeyShowsTheClientsIfItsProxyDoes(t *testing.T) {
+	t.Parallel()
+	bin := programtest.BinDir(t, "broker")
+	for api, want := range map[string]int{"on": http.StatusOK, "auto": http.StatusForbidden} {
+		t.Run(api, func(t *testing.T) {
+			l := cluster.NewLauncher(bin, t.TempDir())
+			t.Cleanup(func() { l.Close() })
+			l.Form = cluster.Broker
+			testkit.Must(t, l.Secure(cluster.Security{Rights: authz.Protected}))
+			g := l.Group(1, "mappedFileSizeCommitLog=16MiB")
+			g.Nodes[0].Set(cluster.Proxy, "adminAPI="+api)
+			testkit.Must(t, errors.Join(g.Heal(), g.Connect(t.Context(), time.Minute)))
+			_, err := g.Ready(t.Context())
+			testkit.Must(t, err)
+			s := &stage{t: t}
+			s.await("the node's refusal, for which it must know the proxy", func() bool {
+				return strings.Contains(ctl(t, g.Addrs[0], "", "usage", "clients").err, "needs the cluster key")
+			})
+
+			out, _, stop := startCtl(t, g.Nodes[0].ProxyAddr+","+g.Addrs[0], "console", "--listen", "127.0.0.1:0")
+			defer stop()
+			out.waitFor(t, "read-only")
+			for _, path := range []string{"usage/accounts", "usage/clients"} {
+				s.await("the page "+path, func() bool {
+					resp, err := http.Get(regexp.MustCompile(`http://\S+`).FindString(out.String()) + path)
+					testkit.Must(t, err)
+					return resp.Body.Close() == nil && resp.StatusCode == want
+				})
+			}
+		})
+	}
+}

@@ -42,6 +42,8 @@ type Options struct {
 	// Operator is the cluster with the credentials of the user who has started the console, or nil if there are none.
 	// A cluster without accounts has no login, so the actions of its visitors use it.
 	Operator func(context.Context) (*admin.Cluster, error)
+	// UsageAt calls the admin API of a proxy without credentials. It may be nil.
+	UsageAt func(proxy string) UsageLister
 	// Hosts are the names under which the console may be called, besides loopback and the address that it listens on.
 	Hosts []string
 	// Neighbours may visit the console; nil: everyone may.

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -15,6 +16,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
+
+// UsageLister lists accounts and clients, as an admin.Cluster does.
+type UsageLister interface {
+	AccountUsage(ctx context.Context, account string) (_ []*clusterv1.AccountUsage, missing []error, _ error)
+	Clients(ctx context.Context, account string, previousOnly bool) (_ []*clusterv1.Client, missing []error, _ error)
+}
 
 // usageBody is one of the three lists of the tab Usage.
 type usageBody struct {
@@ -91,13 +98,11 @@ func topicUsagePage(r *http.Request, v *view) (page, error) {
 }
 
 func (s *server) accountUsagePage(r *http.Request, v *view) (page, error) {
-	c, err := s.clusterForClients(r, v)
+	all, missing, err := listUsage(s, r, v, func(l UsageLister) ([]*clusterv1.AccountUsage, []error, error) {
+		return l.AccountUsage(r.Context(), "")
+	})
 	if err != nil {
 		return page{Every: listRefresh}, err
-	}
-	all, missing, err := c.AccountUsage(r.Context(), "")
-	if err != nil {
-		return page{Every: listRefresh}, explainKeyNeeded(err, v)
 	}
 	all, sort := usageRows(r, all, (*clusterv1.AccountUsage).GetAccount, "sent_bytes", admin.AccountOrder)
 	body := usageBody{List: "accounts", Notices: missingProxyNotices(missing)}
@@ -107,14 +112,12 @@ func (s *server) accountUsagePage(r *http.Request, v *view) (page, error) {
 }
 
 func (s *server) clientUsagePage(r *http.Request, v *view) (page, error) {
-	c, err := s.clusterForClients(r, v)
+	body := usageBody{List: "clients", Account: r.FormValue("account"), PreviousOnly: r.FormValue("previous") != ""}
+	all, missing, err := listUsage(s, r, v, func(l UsageLister) ([]*clusterv1.Client, []error, error) {
+		return l.Clients(r.Context(), body.Account, body.PreviousOnly)
+	})
 	if err != nil {
 		return page{Every: listRefresh}, err
-	}
-	body := usageBody{List: "clients", Account: r.FormValue("account"), PreviousOnly: r.FormValue("previous") != ""}
-	all, missing, err := c.Clients(r.Context(), body.Account, body.PreviousOnly)
-	if err != nil {
-		return page{Every: listRefresh}, explainKeyNeeded(err, v)
 	}
 	names := func(c *clusterv1.Client) string { return c.GetAccount() + " " + c.GetClientId() + " " + c.GetAddress() }
 	all, sort := usageRows(r, all, names, "sent_bytes", admin.ClientOrder)
@@ -124,6 +127,26 @@ func (s *server) clientUsagePage(r *http.Request, v *view) (page, error) {
 		body.Clients = append(body.Clients, clientRow{c, operation.LibraryText(c), operation.SecretText(c)})
 	}
 	return body.page("Connected clients"), nil
+}
+
+// listUsage asks the nodes. If they refuse a visitor who has no login, it asks the proxies among the console's
+// addresses, because a proxy with `adminAPI: on` needs no credentials.
+func listUsage[E any](
+	s *server, r *http.Request, v *view, list func(UsageLister) ([]E, []error, error),
+) (_ []E, missing []error, _ error) {
+	c, err := s.clusterForClients(r, v)
+	if err != nil {
+		return nil, nil, err
+	}
+	all, missing, err := list(c)
+	if refusal(err) != nil && v.login.Account == "" && s.UsageAt != nil {
+		for _, proxy := range c.Layout().Proxies {
+			if all, missing, err := list(s.UsageAt(proxy)); err == nil {
+				return all, missing, nil
+			}
+		}
+	}
+	return all, missing, explainKeyNeeded(err, v)
 }
 
 // clusterForClients returns the cluster with which a visitor lists accounts and clients. Where there are no accounts,
