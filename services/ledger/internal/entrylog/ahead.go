@@ -44,3 +44,10 @@ func (l *Log) makeAhead(q *mappedfile.Queue, end int64) {
 		_ = l.create(q, ahead(q, end))
 	}
 }
+
+// zeroAhead prepares the blocks for the next syncs, if appends wait for those. mu is held.
+func (l *Log) zeroAhead() {
+	if f := l.data.Find(l.end.Pos); f != nil && !l.o.Async { // A fault makes the next sync fail.
+		_ = l.survive(l.zeros.KeepAhead(f, l.end.Pos, l.end.Pos-l.synced.Pos))
+	}
+}

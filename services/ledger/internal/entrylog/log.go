@@ -101,6 +101,7 @@ type Log struct {
 	inUse  bool       // known.Open is saved in tandem/log
 	found  bool       // tandem/log was there at Open
 	hard   raft.HardState
+	zeros  mappedfile.Zeros
 	asked  [2]int64 // numbers of the data and index file that RunAhead was last asked for
 
 	makeMu sync.Mutex   // one file is made, or one truncation carried out, at a time; after mu

@@ -7,17 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/mappedfile"
 )
 
-const (
-	// zeroPiece is how many zeros are written ahead of the log at a time, in bytes.
-	zeroPiece = 512 << 10
-	// smallFlush is the largest flush that gets zeros ahead of it, or that a slave's writer does by itself, in bytes.
-	// A larger flush gains less from either than it costs.
-	smallFlush = zeroPiece / 4
-	// A slave asks for its next file when 1/slaveLead of the one in use is left.
-	slaveLead = 4
-)
-
-var zeros [zeroPiece]byte
+// A slave asks for its next file when 1/slaveLead of the one in use is left.
+const slaveLead = 4
 
 // askAhead lets Run, once a file, make the next one. mu is held.
 func (l *Log) askAhead() {
@@ -60,14 +51,9 @@ func (l *Log) makeNext() error {
 	return err
 }
 
-// zeroAhead writes zeros behind the end of the log when that has passed the previous ones. It is only for SyncFlush: a
-// sync of blocks that were never written must also change the file system's tables, which takes further writes. The
-// next flush does that for all the zeros at once, and the following ones only overwrite. mu is held.
+// zeroAhead prepares the blocks for the next flushes of SyncFlush. mu is held.
 func (l *Log) zeroAhead() {
-	if !l.o.SyncFlush || l.end < l.zeroedTo || l.end-l.Flushed().Load() > smallFlush || !l.tail.InPlace() {
-		return
+	if l.o.SyncFlush { // A fault reaches those who wait for the flush.
+		_ = l.failUnlessScarce(l.zeros.KeepAhead(l.tail, l.end, l.end-l.Flushed().Load()))
 	}
-	l.zeroedTo = min(l.end+zeroPiece, l.tail.End())
-	_, err := l.tail.WriteAt(zeros[:l.zeroedTo-l.end], l.end-l.tail.Start())
-	_ = l.failUnlessScarce(err) // The log works without the zeros, and a fault reaches those who wait for the flush.
 }

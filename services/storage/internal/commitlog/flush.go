@@ -211,7 +211,7 @@ func (l *Log) FlushDeferred() {
 	l.deferrals.Add(-1)
 	switch unflushed := l.End() - l.Flushed().Load(); {
 	case !l.o.SyncFlush || unflushed <= 0:
-	case unflushed > smallFlush || l.flushMu.IsHeld():
+	case unflushed > mappedfile.SmallSync || l.flushMu.IsHeld():
 		l.flushDue.Send()
 	default:
 		_, _ = l.FlushNow(context.Background()) // A failure closes the marks, and Run returns it.

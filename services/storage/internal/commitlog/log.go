@@ -64,8 +64,8 @@ type Log struct {
 	tail *mappedfile.File // the file that holds end; nil until it is needed
 	// loggedNoReservation says that the log has reported a file that is not written in place.
 	loggedNoReservation bool
-	asked               bool     // the successor of tail was asked for
-	zeroedTo            int64    // log offset up to which zeros were written ahead
+	asked               bool // the successor of tail was asked for
+	zeros               mappedfile.Zeros
 	lastStamp           int64    // store timestamp of the last record, ms; 0: not known
 	stops               []stop   // in order; those that are flushed go with the next flush
 	lastStop            int64    // offset of the newest stop that was noted

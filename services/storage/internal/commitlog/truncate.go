@@ -113,7 +113,7 @@ func (l *Log) truncate(c truncation.Op) error {
 // endAt makes appends go on at the offset to which the log was truncated. mu is held.
 func (l *Log) endAt(end int64) {
 	l.own.Store(min(l.own.Load(), end))
-	l.end, l.lastStamp, l.zeroedTo = end, 0, 0
+	l.end, l.lastStamp = end, 0
 	l.stops, l.lastStop = l.stops[:l.firstStopFrom(end)], end
 }
 
