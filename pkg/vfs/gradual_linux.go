@@ -19,7 +19,8 @@ func FreeGradually(f File) {
 	if fd, ok := f.Fd(); !ok || unix.Fstat(int(fd), &stat) != nil || stat.Nlink > 0 {
 		return
 	}
-	for size := stat.Size - freeStep; size > 0; size -= freeStep {
+	// The kernel zeroes the rest of a page that is cut, even while sendfile has left that page in a socket's queue.
+	for size := (stat.Size - 1) / freeStep * freeStep; size > 0; size -= freeStep {
 		began := time.Now()
 		if f.Truncate(size) != nil {
 			return

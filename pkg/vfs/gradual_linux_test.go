@@ -23,7 +23,7 @@ func TestOnlyAFileWithoutANameIsFreedGradually(t *testing.T) {
 	for _, step := range []struct {
 		removed string
 		left    int64
-	}{{name, size}, {link, 1}} {
+	}{{name, size}, {link, freeStep}} {
 		if err := os.Remove(step.removed); err != nil {
 			t.Fatal(err)
 		}
