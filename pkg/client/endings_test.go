@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
@@ -80,5 +82,25 @@ func TestConcurrentEndingsShareRequestsAndKeepTheirOwnErrors(t *testing.T) {
 		if all.Wait(); c.tenthID == "good" && storage.requests.Load() >= endings {
 			t.Errorf("%d endings have taken %d requests", endings, storage.requests.Load())
 		}
+	}
+}
+
+func TestEndingsWithMetadataShareNoRequest(t *testing.T) {
+	t.Parallel()
+	const endings = 100
+	storage := &endingStorage{}
+	o := client.Options{InProcess: func(string) client.InProcess { return storage }}
+	producer := dial(t, o, clienttest.Start(t, clienttest.Options{})).Producer(client.ProducerOptions{})
+	var all sync.WaitGroup
+	for i := range endings {
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "caller", fmt.Sprint(i))
+		all.Go(func() {
+			if err := producer.EndTransaction(ctx, "g", fmt.Sprint("good", i), client.Commit); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if all.Wait(); storage.requests.Load() != endings {
+		t.Errorf("%d endings have taken %d requests", endings, storage.requests.Load())
 	}
 }

@@ -7,11 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
@@ -67,7 +66,7 @@ type Ending = storagev1.EndTransactionRequest
 // End is like EndTransaction, but lets the caller set every field of the request. Set e.FromCheck if the decision is
 // the answer to a Check. Concurrent calls automatically share a request.
 func (p *Producer) End(ctx context.Context, e *Ending) error {
-	if trace.SpanFromContext(ctx).IsRecording() { // The storage's span belongs into this trace.
+	if !share.MayShare(ctx) {
 		return p.endAlone(ctx, e)
 	}
 	return p.endInGroup(ctx, e)
