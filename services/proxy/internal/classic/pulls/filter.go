@@ -28,6 +28,7 @@ type filterScan struct {
 	matched             *storagev1.GetResponse
 	matchCount, scanned int
 	full                bool
+	rejected            bool // The storage has returned a message that does not pass.
 }
 
 // readFiltered repeats a read until its answer is full, or maxFilteredScan messages were looked at. It returns copies
@@ -53,7 +54,8 @@ func readFiltered(
 		next := s.matched.GetNextQueueOffset()
 		s.scanned = int(next - first) // The storage may have passed over messages.
 		hasMore := found && next > req.GetQueueOffset() && next < s.matched.GetMaxQueueOffset()
-		if !hasMore || s.full || s.scanned >= maxFilteredScan || ctx.Err() != nil {
+		// If the storage has filtered, a further read could only exceed the limits at which it has stopped.
+		if !hasMore || s.full || !s.rejected || s.scanned >= maxFilteredScan || ctx.Err() != nil {
 			break
 		}
 		req = proto.CloneOf(req)
@@ -79,6 +81,7 @@ func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 	cut := false
 	err := wire.EachRecord(resp, func(raw []byte, v *record.View) {
 		if cut || !s.selector.MatchEncoded(v.Properties) {
+			s.rejected = true
 			return
 		}
 		size := len(raw)

@@ -62,3 +62,26 @@ func TestAFilteredPullAdvancesAsFarAsRocketMQs(t *testing.T) {
 		}
 	}
 }
+
+// A further read would take records from the read-ahead that the answer has no room for, or that lie far ahead.
+func TestAPullThatTheStorageHasFilteredReadsOnce(t *testing.T) {
+	t.Parallel()
+	selector, err := filter.Parse("wanted = 'yes'")
+	if err != nil {
+		t.Fatal(err)
+	}
+	reads := 0
+	read := func(req *storagev1.GetRequest) (consume.ReadResult, error) {
+		raw := record.Append(nil, &record.Draft{Topic: "t", Properties: record.AppendProperty(nil, "wanted", "yes")}, false)
+		record.Stamp(raw, req.GetQueueOffset(), 0, 0)
+		reads++
+		return consume.ReadResult{GetResponse: &storagev1.GetResponse{
+			Status: storagev1.GetStatus_GET_STATUS_FOUND, Records: [][]byte{raw},
+			NextQueueOffset: req.GetQueueOffset() + 10, MaxQueueOffset: 4000,
+		}}, nil
+	}
+	answer, err := readFiltered(t.Context(), &storagev1.GetRequest{MaxMessages: 32, MaxBytes: 1 << 20}, selector, read)
+	if err != nil || reads != 1 || len(answer.GetRecords()) != 1 || answer.GetNextQueueOffset() != 10 {
+		t.Errorf("%d reads have ended at %d: %v", reads, answer.GetNextQueueOffset(), err)
+	}
+}
