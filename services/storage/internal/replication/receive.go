@@ -129,7 +129,7 @@ func (u *upstream) flushAndReport() error {
 	select {
 	case <-u.flushing:
 	default:
-		return u.err
+		return link.ErrBroken // The connection has already ended, and keeps its first reason.
 	}
 	if err := u.out.Appended(u.s.sink.End()); !errors.Is(err, link.ErrPeerClosed) {
 		return err
