@@ -21,6 +21,12 @@ func (r *Replica) apply(ctx context.Context, e *ledger.Entry, position ledger.Po
 	if channel >= upgradeChannel && channel <= lastChannel {
 		r.record.upgrade()
 	}
+	switch channel { // This precedes the move of the position, which wakes the waiting commands.
+	case partChannel:
+		r.shortage.noteProgress()
+	case endChannel:
+		r.shortage.noteEnd()
+	}
 	b, hasCommands := commandsOf(channel, body)
 	if err := r.applyBatch(ctx, b, position); err != nil {
 		return err

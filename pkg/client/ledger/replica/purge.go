@@ -43,6 +43,7 @@ func (r *Replica) purge(ctx context.Context, floor int64, history ledger.Positio
 // noteFailure takes the error of a call of the ledger, or nil.
 func (r *Replica) noteFailure(err error) {
 	if errors.Is(err, vfs.ErrNoSpace) {
+		r.shortage.noteFull()
 		r.refusedAsFull.Store(true)
 		r.needsRoom.ring()
 	}
@@ -71,6 +72,7 @@ func (r *Replica) makeRoom(ctx context.Context) {
 			backoff.Sleep(ctx, stallTime)
 			continue
 		}
+		r.shortage.noteFull()
 		err := r.purgeToNewest(ctx)
 		if err != nil && ctx.Err() == nil && time.Since(warnedAt) > warningInterval {
 			warnedAt = time.Now()

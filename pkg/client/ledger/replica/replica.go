@@ -66,6 +66,7 @@ type Replica struct {
 	ownSnapshots  markWaiters
 	schedule      schedule
 	agreement     agreement
+	shortage      shortage
 	progress      progress
 	needsRoom     bell                // It rings when the ledger's disks may be full.
 	refusedAsFull atomic.Bool         // The ledger has said that they are.
@@ -111,6 +112,7 @@ func New(c *ledger.Client, m Machine, o Options) (*Replica, error) {
 		schedule: schedule{least: o.SnapshotAfter, due: o.SnapshotAfter}, agreement: agreement{patience: objectionTime},
 		progress: progress{currentAt: time.Now()}, needsRoom: newBell(), saving: semaphore.NewWeighted(1),
 		access: semaphore.NewWeighted(exclusive), machine: m, record: newRecord(formatLimits),
+		shortage: shortage{patience: longestSnapshotGap},
 	}, nil
 }
 

@@ -3,9 +3,13 @@
 package replica
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -30,6 +34,62 @@ func TestAFullLedgerIsPurgedUpToItsNewestCompleteSnapshot(t *testing.T) {
 		r.noteFailure(vfs.ErrNoSpace)
 		return strings.Contains(r.log.String(), "enlarge the members' disks")
 	})
+}
+
+func TestAfterAFullDiskCommandsLeaveTheRoomToTwoSnapshots(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	r := start(t, client, Options{}, func(r *testReplica) { r.shortage.patience = time.Hour })
+	count := int64(0)
+	for snapshot, goesAhead := range []bool{false, true, true, false} {
+		if snapshot == 1 {
+			r.noteFailure(vfs.ErrNoSpace)
+		}
+		piece := part{token: newToken(), data: []byte("state")}
+		appendRaw(t, client, partChannel, piece.encode())
+		r.state(count)
+		if goesAhead {
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			if _, err := r.Submit(ctx, "", nil); err == nil || errors.Is(err, ledger.ErrAppendUnknown) {
+				t.Errorf("beside snapshot %d, a command ends with %v", snapshot, err)
+			}
+			cancel()
+		} else {
+			r.add(1)
+			count++
+		}
+		appendRaw(t, client, endChannel, end{token: piece.token}.encode())
+		r.add(1)
+		count++
+	}
+}
+
+func TestAfterAFullDiskASnapshotWaitsForTheOneUnderWay(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	r := start(t, client, Options{}, func(r *testReplica) { r.shortage.patience = time.Hour })
+	r.add(1)
+	r.noteFailure(vfs.ErrNoSpace)
+	piece := part{token: newToken(), data: []byte("state")}
+	appendRaw(t, client, partChannel, piece.encode())
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if err := r.Snapshot(ctx); err == nil || channels(t, client)[partChannel] != 1 {
+		t.Errorf("beside another snapshot, Snapshot ends with %v, and the log has %v", err, channels(t, client))
+	}
+	appendRaw(t, client, endChannel, end{token: piece.token}.encode())
+	testkit.Must(t, r.Snapshot(t.Context()))
+}
+
+func TestCommandsDoNotWaitForASnapshotThatHasStopped(t *testing.T) {
+	t.Parallel()
+	client := ledgertest.Start(t)
+	r := start(t, client, Options{}, func(r *testReplica) { r.shortage.patience = 50 * time.Millisecond })
+	r.noteFailure(vfs.ErrNoSpace)
+	appendRaw(t, client, partChannel, part{token: newToken(), data: []byte("state")}.encode())
+	r.state(0)
+	r.add(1)
+	r.state(1)
 }
 
 func TestAnOvertakenReplicaMakesRoomOrEnds(t *testing.T) {

@@ -67,6 +67,7 @@ func (r *Replica) send(ctx context.Context) {
 			r.queue.bell.ring()
 			continue
 		}
+		r.yieldToSnapshot(ctx)
 		r.queue.gather(ctx)
 		switch f := r.queue.take(time.Now(), p); {
 		case f == nil:

@@ -103,6 +103,7 @@ func (r *Replica) publish(ctx context.Context, saved savedSnapshot, floor int64)
 }
 
 func (r *Replica) appendParts(ctx context.Context, t token, file *snapshotFile) error {
+	r.yieldToSnapshot(ctx) // Two snapshots at once could each leave the other too little room.
 	bounds, err := r.bounds(ctx)
 	if err != nil {
 		return err
