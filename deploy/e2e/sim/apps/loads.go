@@ -104,7 +104,10 @@ func (a *Apps) ReadBacklog(ctx context.Context, b Backlog) (got int, wrong []jud
 
 func (c *classicConsumer) readQueue(ctx context.Context, q queue, b Backlog) (next judge.Cursor, all []judge.Finding) {
 	h := &heldQueue{queue: q}
-	for pause := time.Millisecond; int(next) < b.PerQueue && backoff.Sleep(ctx, pause); h.advance(int64(next)) {
+	for pause := time.Millisecond; int(next) < b.PerQueue && backoff.Sleep(ctx, pause); {
+		if b.Passes == 1 { // No push consumer goes back behind its commits, so the proxy may correct one that does.
+			h.advance(int64(next))
+		}
 		req := c.pullRequest(h, int64(next))
 		req.fields["maxMsgNums"], pause = strconv.Itoa(b.PerPull), time.Millisecond
 		answer, err := c.call(ctx, q.Broker, req)
