@@ -121,8 +121,12 @@ func TestFewSendersNeverWait(t *testing.T) {
 
 func TestSendersWithAPaceOfTheirOwnHardlyWait(t *testing.T) {
 	for _, c := range []struct{ flush, distance time.Duration }{
-		{500 * time.Microsecond, 0}, {time.Millisecond, 0}, {3 * time.Millisecond, 0}, {20 * time.Millisecond, 0},
-		{time.Millisecond, 5 * time.Millisecond}, {time.Millisecond, 150 * time.Millisecond},
+		{500 * time.Microsecond, 0},
+		{time.Millisecond, 0},
+		{3 * time.Millisecond, 0},
+		{20 * time.Millisecond, 0},
+		{time.Millisecond, 5 * time.Millisecond},
+		{time.Millisecond, 150 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := startFlushingStorage(t, c.flush, c.distance)

@@ -112,7 +112,7 @@ type rig struct {
 // because a step may wake the test before its own last call has returned.
 func (r *rig) after(delay time.Duration, step func()) {
 	r.scheduled.Go(func() {
-		time.Sleep(delay)
+		<-time.After(delay)
 		step()
 	})
 }
