@@ -163,6 +163,7 @@ fuzz: ## Run each fuzz target for 30 s.
 	@for p in $$(go list $(PKGS)); do \
 	  for f in $$(go test -list '^Fuzz' $$p | grep '^Fuzz' || true); do go test -run '^$$' -fuzz "^$$f$$" -fuzztime 30s $$p; done; done
 
+# ROWS=features,durable,defaults compares each feature and both kinds of flush with RocketMQ.
 # Variables: REF=commit ROWS=3,15 ROUNDS=5 LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m SECURE=1 PROFILE=folder
 .PHONY: bench
 bench: ## Compare the speed with RocketMQ, NATS and hashicorp/raft, or with a revision.

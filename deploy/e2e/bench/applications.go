@@ -175,21 +175,10 @@ func applicationRows() (all []row) {
 	return all
 }
 
-// narrow limits the rows of production, Java clients, idle queues, windows and protected to some loads and servers;
-// an empty list means all. Without RocketMQ the figures stand alone.
+// narrow limits the rows of production, Java clients, features, idle queues, windows and protected to some loads and
+// servers; an empty list means all. Without RocketMQ the figures stand alone.
 func narrow(chosen []row, loadList, serverList string) ([]row, error) {
-	var names []string
-	for _, l := range loads {
-		if !slices.Contains(names, l.name) {
-			names = append(names, l.name)
-		}
-	}
-	for _, l := range lightLoads() {
-		names = append(names, l.name)
-	}
-	names = append(names, steadyLoad, grpcPrefix+send1.name, grpcPrefix+send64.name, grpcPrefix+backlog.name,
-		grpcPrefix+steadyLoad)
-	someLoads, errLoads := among("-loads", loadList, append(names, putLoad, largeLoad))
+	someLoads, errLoads := among("-loads", loadList, loadNames())
 	someServers, errServers := among("-servers", serverList, servers)
 	var kept []row
 	for _, r := range chosen {
@@ -197,7 +186,11 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 		if r.id == productionID && !isLight(r.of.probe) && !strings.HasPrefix(r.of.probe, classicID) {
 			l = grpcPrefix + l
 		}
-		overRocket := r.id == applicationsID || r.id == classicID || r.id == productionID
+		ofFeatures := r.id == featuresID || r.id == durableID || r.id == defaultsID
+		if ofFeatures {
+			_, l, _ = strings.Cut(l, " ")
+		}
+		overRocket := r.id == applicationsID || r.id == classicID || r.id == productionID || ofFeatures
 		if r.overProxy() && !slices.Contains(someServers, toRocketProxy) {
 			continue
 		}
@@ -224,6 +217,29 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 		return kept, err
 	}
 	return nil, errors.New("no row has these -loads and -servers; add a server of Tandem's, such as services")
+}
+
+// loadNames returns what -loads accepts.
+func loadNames() (names []string) {
+	add := func(some ...string) {
+		for _, name := range some {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	for _, l := range loads {
+		add(l.name)
+	}
+	for _, l := range lightLoads() {
+		add(l.name)
+	}
+	add(steadyLoad, grpcPrefix+send1.name, grpcPrefix+send64.name, grpcPrefix+backlog.name, grpcPrefix+steadyLoad,
+		putLoad, largeLoad)
+	for _, f := range features {
+		add(f.name)
+	}
+	return names
 }
 
 func among(flag, list string, all []string) ([]string, error) {

@@ -40,6 +40,9 @@
 //	production     capacity, synchronous flush, catch-up, fan-out, idle clients and zones, beside RocketMQ 5.5: see below
 //	applications   loads of RocketMQ's Java client for gRPC, beside RocketMQ 5.5: see below
 //	classic        the same with its classic Java client
+//	features       one load for each feature, beside RocketMQ 5.5, both with ASYNC_FLUSH: see below
+//	durable        senders with a consumer, beside RocketMQ 5.5, both with SYNC_FLUSH
+//	defaults       the same loads, with Tandem's SYNC_FLUSH beside RocketMQ's ASYNC_FLUSH
 //
 // The number behind a name is how many are under way at a time: callers that each wait for their own before the next one, or
 // on a stream one sender that goes on while there are less. Bodies have 200 bytes. All runs on this machine over loopback;
@@ -142,6 +145,51 @@
 // send waits. So the load shows the waits of replication, but leaves out congestion control. Each of RocketMQ's
 // warm-up rounds begins with the load single.
 //
+// # Features and flushes
+//
+//	make bench ROWS=features,durable,defaults
+//	make bench ROWS=durable LOADS=send1,send16,send64,paced ROUNDS=7 REF=7c387213
+//
+// These rows have the servers services, broker and rocketmq. One JVM has the classic client, its admin tool and the
+// gRPC client. The table in features.go has each load's counts and options. Unless a load says otherwise, 16 classic
+// senders each wait for their send of 1 KiB to a new topic with 8 queues, and one push consumer receives. The rate
+// counts from the first send to the last delivery. The clients start before a measurement and stop after it.
+//
+// A load fails unless each send is confirmed, each group gets each of its messages, and each query or call has the
+// expected answer. A repeated delivery counts once. The rows features have these loads:
+//
+//	backlog, cold   new groups read 120,000 messages, from the page cache or from the disk; cold needs root
+//	tag, sql        the same with a filter that 1 in 100 passes; rate and CPU count all stored messages
+//	plain           the usual load; small has bodies of 100 bytes, and 256k has 256 KiB and 4 senders
+//	properties      each message has 20 properties, two keys and a tag
+//	lite            the consumer is a lite pull consumer
+//	fanout          200 sends a second go to 20 groups; the CPU is for each delivery
+//	ordered         500 message groups go to an orderly listener
+//	transaction     each message is a transaction that commits
+//	timer           each message is delayed by 1 to 2 s, which the rate includes
+//	retry           each fifth message fails once and comes again after 1 s, which the rate includes
+//	reply           16 callers each wait for a consumer's reply to their request
+//	grpc-fifo       the gRPC client sends to an ordered push consumer; grpc-simple has a simple consumer
+//	after-grpc      the load plain, after a gRPC consumer has left
+//	query-key       8 callers query among 20,000 messages; so do query-id and query-offset, by the two kinds of id
+//
+// Tandem's queries go to servers of their own, which have the key index. The remaining loads run at new servers with
+// 5,000 topics of 4 queues:
+//
+//	topic-list, topic-settings   the admin tool asks for the names, or the settings, of all topics
+//	route, topic-status          it asks for one topic's route, or for the offsets of its queues
+//	progress, broker-status      it asks for the offsets of a group with 40 queues, or for the broker's figures
+//	create-topic                 it creates topics
+//	new-consumer                 a new group starts on 1,000 topics; rate and CPU count the queues that it takes
+//	sparse                       200 sends a second go to those 1,000 topics and their one consumer
+//
+// The rows durable have transaction and 256k too. Their send1, send16 and send64 are the load plain with so many
+// senders, and paced has 2,000 sends a second by 8 senders. Where a load has a pace, p50 and p99 are the time from
+// when a send is due until the listener has it. So they include the wait for a free sender.
+//
+// The rows defaults hold the measurements of durable against a second RocketMQ in the same rounds. With REF they add
+// nothing to durable.
+//
 // # TLS and rights
 //
 //	make bench ROWS=production LOADS=single,backlog SECURE=1 REF=7c387213
@@ -179,6 +227,10 @@
 //   - gRPC client: server CPU per message: 0.45 or less (only broker).
 //
 // For gRPC clients, RocketMQ's proxy runs inside its broker, which is its fastest layout.
+//
+// With `ROWS=features` and `ROWS=durable`, each load should have RocketMQ's rate or more, at half of its CPU or less.
+// Durable sends should have higher rates, for broker and then for separate services: 1.1 and 1.0 with one sender, 1.8
+// and 1.6 with 16, and 2.0 and 1.6 with 64. With `ROWS=defaults`, 64 senders should have RocketMQ's rate.
 //
 // With `ROWS=idle`, latency and put rate beside 100,000 idle queues should be within 1.2 times of the figures beside
 // 8. The node should accept writes within 5 s of its start after a kill -9.

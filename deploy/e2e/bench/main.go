@@ -43,7 +43,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var s settings
 	flag.StringVar(&s.rows, "rows", "", "rows to measure, as 3,15; empty: all")
-	flag.StringVar(&s.loads, "loads", "", "loads of the rows production, applications, classic and dedup, as send1,live; empty: all")
+	flag.StringVar(&s.loads, "loads", "", "loads of the rows that have named ones, as send1,live; empty: all")
 	flag.StringVar(&s.servers, "servers", "", "servers of those rows and of idle, as broker,slave; empty: all")
 	flag.StringVar(&s.ref, "ref", "", "commit to measure beside this revision, instead of other systems")
 	flag.IntVar(&s.rounds, "rounds", leastRounds, "interleaved rounds; fewer than the default only to try something")

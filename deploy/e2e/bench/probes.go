@@ -33,22 +33,26 @@ const (
 	applications             // servers of RocketMQ's clients, and those clients
 	flushing                 // such servers with synchronous flush
 	distant                  // such servers in two zones
+	featured                 // such servers for the rows features
+	manyTopics               // such servers with thousands of topics
 
 	// Other systems, in the rounds of withClients. Their failure is no error of the run.
 	besideRocketMQ
 	besideLedger
-	besideProxy    // in the rounds of applications
-	besideFlushing // in the rounds of flushing
-	besideDistant  // in the rounds of distant
+	besideProxy      // in the rounds of applications
+	besideFlushing   // in the rounds of flushing
+	besideDistant    // in the rounds of distant
+	besideFeatured   // in the rounds of featured
+	besideManyTopics // in the rounds of manyTopics
 )
 
 // parts splits probes by their rounds.
 func parts(all []probe) [][]probe {
 	joins := map[part]part{
 		besideRocketMQ: withClients, besideLedger: withClients, besideProxy: applications, besideFlushing: flushing,
-		besideDistant: distant,
+		besideDistant: distant, besideFeatured: featured, besideManyTopics: manyTopics,
 	}
-	split := make([][]probe, distant+1)
+	split := make([][]probe, besideRocketMQ)
 	for _, p := range all {
 		in := cmp.Or(joins[p.part], p.part)
 		split[in] = append(split[in], p)
@@ -62,7 +66,7 @@ func stages(part []probe) (all [][]probe) {
 	var loads []string
 	for _, p := range part {
 		load := ""
-		if p.part == applications || p.part == flushing || p.part == distant || p.part >= besideProxy {
+		if p.part >= applications && p.part < besideRocketMQ || p.part >= besideProxy {
 			load, _, _ = strings.Cut(p.name, ", ")
 		}
 		if !slices.Contains(loads, load) {
@@ -141,7 +145,7 @@ func probes() []probe {
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
 	}, diskProbes(), witnessProbes(), idleProbes(), restProbes(), applicationProbes(), productionProbes(),
-		dedupProbes(), traceProbes(), storeProbes())
+		featureProbes(), dedupProbes(), traceProbes(), storeProbes())
 }
 
 // asyncFlush ends the names of appends that are compared with NATS, which confirms without a flush too.

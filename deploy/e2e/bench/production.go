@@ -161,15 +161,20 @@ func (l lightLoad) measure(server string) measurement {
 		defer t.site.settle(ctx)
 		connected, leave := context.WithCancel(ctx)
 		defer leave()
-		t.site.once("first sends", func() {
-			t.site.awaitSend(connected)
-			p := t.site.producer(connected, 1, sendTopic)
-			p.Flood(connected, 64, firstSends, lightTimeout)
-			allGood("the first sends", p.Take())
-			t.site.settle(ctx)
-		})
+		t.site.once("first sends", func() { t.site.sendFirst(ctx) })
 		return l.play(connected, t)
 	}
+}
+
+// sendFirst gives a new server the sends that do not count.
+func (s *site) sendFirst(ctx context.Context) {
+	connected, leave := context.WithCancel(ctx)
+	defer leave()
+	s.awaitSend(connected)
+	p := s.producer(connected, 1, sendTopic)
+	p.Flood(connected, 64, firstSends, lightTimeout)
+	allGood("the first sends", p.Take())
+	s.settle(ctx)
 }
 
 // once calls prepare, unless the site has had that step.

@@ -78,7 +78,7 @@ func compare(id, of, beside, name string, g goal) row {
 func rows() []row {
 	return slices.Concat(storageRows(), ledgerRows(), diskRows(), witnessRows(), configRows(), idleRows(),
 		restRows(), applicationRows(), productionRows(), rightsRows(), protectedRows(), dedupRows(), traceRows(),
-		storeRows())
+		storeRows(), featureRows())
 }
 
 func storageRows() []row {
@@ -165,7 +165,7 @@ func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
 		long := []string{
 			"config", "key", idleID, applicationsID, classicID, productionID, rightsID, witnessID, dedupID, tracesID,
-			protectedID, restID, storeID, snapshotID,
+			protectedID, restID, storeID, snapshotID, featuresID, durableID, defaultsID,
 		}
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}

@@ -229,7 +229,13 @@ func TestNarrow(t *testing.T) {
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
 		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, wide, ` +
 			"single, batch, connections, sustained, flush1, flush64, catchup, fanout, crowd, indexed, zones, " +
-			"steady, grpc-send1, grpc-send64, grpc-backlog, grpc-steady, put, large"},
+			"steady, grpc-send1, grpc-send64, grpc-backlog, grpc-steady, put, large, " +
+			"sql, cold, plain, small, properties, lite, ordered, transaction, timer, retry, reply, 256k, " +
+			"grpc-fifo, grpc-simple, after-grpc, query-key, query-id, query-offset, topic-list, topic-settings, " +
+			"route, topic-status, progress, broker-status, new-consumer, sparse, create-topic, send16, paced"},
+		{"features,durable", "256k", "broker", "features 256k, broker; durable 256k, broker"},
+		{"durable", "send1", "services,rocketmq", "durable send1, services; durable send1, rocketmq"},
+		{"defaults", "send1", "broker,rocketmq", "durable send1, rocketmq, async flush; durable send1, broker"},
 		{"production", "grpc-send1,backlog", "broker", "send1, broker; classic backlog, broker"},
 		{"production", "flush1,send1", "broker,rocketmq", "classic send1, broker; classic send1, rocketmq; " +
 			"flush1, broker; flush1, rocketmq"},

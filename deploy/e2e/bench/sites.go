@@ -147,7 +147,7 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	if server == toWindowed {
 		v.needs(dedupFile)
 	}
-	s, ofProxy := newSite(), v.allowWidePulls(l)
+	s, ofProxy := newSite(), v.configureProxy(l)
 	usual := []string{lazyFlush, fmt.Sprint("mappedFileSizeCommitLog=", putFile)}
 	s.group = l.UsualGroup(2, append(usual, settings...)...)
 	if master := s.group.Nodes[0]; hasZones {
@@ -191,17 +191,20 @@ func (s *site) describeGroup() {
 	}
 }
 
-// allowWidePulls returns the settings for a separate proxy. Brokers get theirs from l, which spares them a restart.
-func (v *revision) allowWidePulls(l *cluster.Launcher) []string {
-	const setting = "classic.maxPullMessages=" + widePull
+// configureProxy allows wide pulls and the admin tool, and returns the settings for a separate proxy. Brokers get
+// theirs from l, which spares them a restart.
+func (v *revision) configureProxy(l *cluster.Launcher) []string {
 	if !v.has(classicPackage) {
 		return nil
 	}
-	if l.Form == cluster.Broker {
-		l.Common = append(l.Common, "proxy."+setting)
-		return nil
+	settings := []string{"classic.maxPullMessages=" + widePull, "classic.allowAdmin=true"}
+	if l.Form != cluster.Broker {
+		return settings
 	}
-	return []string{setting}
+	for _, setting := range settings {
+		l.Common = append(l.Common, "proxy."+setting)
+	}
+	return nil
 }
 
 // startProxy starts RocketMQ with its proxy, and further settings of its brokers.
@@ -210,7 +213,8 @@ func (r *testbed) startProxy(ctx context.Context, server string, client javaClie
 	q := shared(&r.inRun, proxyVersion, func() *rocketmq.RocketMQ {
 		return rocketmq.ResolveProxy(ctx, r.dir, proxyVersion)
 	})
-	settings = append(settings, "maxTransferCountOnMessageInMemory="+widePull)
+	settings = append(settings, "maxTransferCountOnMessageInMemory="+widePull, "enablePropertyFilter=true",
+		"waitTimeMillsInTransactionQueue=15000")
 	layout := rocketLayout{proxy: true, apart: server == toRocketProxy, zones: strings.HasSuffix(server, inZones)}
 	s := r.startRocketMQ(ctx, q, rocketmq.Recommended, layout, settings...)
 	s.awaitSend(ctx)

@@ -74,6 +74,13 @@ func warmUpsOf(part []probe) (all []*warmUp) {
 			all = append(all, &warmUp{probe: l.probe(toScratch)})
 		}
 	}
+	for _, f := range features {
+		plays := func(p probe) bool { return strings.HasPrefix(p.name, f.at("")) }
+		warms := func(p probe) bool { return strings.HasPrefix(p.name, f.at(toRocketMQ)) }
+		if slices.ContainsFunc(part, plays) && !slices.ContainsFunc(part, warms) {
+			all = append(all, &warmUp{probe: probe{f.at(toScratch), f.measure(toScratch), f.part}})
+		}
+	}
 	return all
 }
 
