@@ -3,6 +3,7 @@ package entrylog
 import (
 	"context"
 
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/mappedfile"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
@@ -45,9 +46,15 @@ func (l *Log) makeAhead(q *mappedfile.Queue, end int64) {
 	}
 }
 
-// zeroAhead prepares the blocks for the next syncs, if appends wait for those. mu is held.
-func (l *Log) zeroAhead() {
-	if f := l.data.Find(l.end.Pos); f != nil && !l.o.Async { // A fault makes the next sync fail.
-		_ = l.survive(l.zeros.KeepAhead(f, l.end.Pos, l.end.Pos-l.synced.Pos))
+// zeroAhead prepares the blocks for the next syncs, if appends wait for those. It fails only with the log's fault,
+// because the log needs no zeros. mu is held.
+func (l *Log) zeroAhead() error {
+	f := l.data.Find(l.end.Pos)
+	if f == nil || l.o.Async {
+		return nil
 	}
+	if err := l.zeros.KeepAhead(f, l.end.Pos, l.end.Pos-l.synced.Pos); err != nil && !vfs.IsScarce(err) {
+		return l.fail(err)
+	}
+	return nil
 }

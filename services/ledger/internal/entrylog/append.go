@@ -42,8 +42,7 @@ func (l *Log) Append(entries []raft.Entry) error {
 	}
 	l.last.Store(int64(l.end.Index))
 	l.askAhead()
-	l.zeroAhead()
-	return nil
+	return l.zeroAhead()
 }
 
 // check refuses entries that do not fit into the log.
