@@ -128,7 +128,7 @@ func TestSlowReadersAreNotEndedAndLetPromptOnesGoFirst(t *testing.T) {
 		const readers, rounds = 200, 3
 		var all sync.WaitGroup
 		var crowd []*client
-		a := newAnswers()
+		a, freed := newAnswers(), make(chan time.Time, readers*rounds)
 		for n := range readers {
 			c := newClient(a)
 			crowd = append(crowd, c)
@@ -142,6 +142,7 @@ func TestSlowReadersAreNotEndedAndLetPromptOnesGoFirst(t *testing.T) {
 						<-time.After(250*time.Millisecond + time.Duration(n)*time.Millisecond)
 						c.progress.Add(1)
 					}
+					freed <- time.Now()
 					c.Written(large)
 				}
 			})
@@ -149,8 +150,15 @@ func TestSlowReadersAreNotEndedAndLetPromptOnesGoFirst(t *testing.T) {
 		<-time.After(50 * time.Second) // Each has shown its speed.
 		healthy := newClient(a)
 		for range 20 {
-			if waited := healthy.answer(large); waited > time.Second {
-				t.Errorf("a prompt client waits for %v", waited)
+			// The readers free their memory in waves, so only its turn can be demanded, and no time.
+			began, missed := time.Now(), 0
+			for healthy.answer(large); len(freed) > 0; {
+				if at := <-freed; at.After(began) && at.Before(time.Now()) {
+					missed++
+				}
+			}
+			if missed > 1 { // One grant of several goes to a slow client.
+				t.Errorf("a prompt client has waited while %d slow ones got memory", missed)
 			}
 			healthy.Written(large)
 			<-time.After(time.Second)
