@@ -169,6 +169,9 @@ func (f feature) measure(server string) measurement {
 		v.inProbe.atEnd(func() error {
 			return errors.Join(tell("leave"), must.Try(func() { s.settle(ctx) }))
 		})
+		if f.has("backlog") && !f.has("cold") { // The machine may have taken the unused backlog out of the page cache.
+			must.Do(errors.Join(tell(f.command+s.options()), tell("run"), tell("leave")))
+		}
 		must.Do(tell(f.command + s.options()))
 		s.settle(ctx)
 		if f.has("cold") {

@@ -63,7 +63,9 @@ func (*OpenReadLaneRequest) Descriptor() ([]byte, []int) {
 type OpenReadLaneResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ticket that the lane has to present.
-	LaneTicket    []byte `protobuf:"bytes,1,opt,name=lane_ticket,json=laneTicket,proto3" json:"lane_ticket,omitempty"`
+	LaneTicket []byte `protobuf:"bytes,1,opt,name=lane_ticket,json=laneTicket,proto3" json:"lane_ticket,omitempty"`
+	// The lane also carries lookups, such as GetByKey.
+	TakesLookups  bool `protobuf:"varint,2,opt,name=takes_lookups,json=takesLookups,proto3" json:"takes_lookups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -105,15 +107,23 @@ func (x *OpenReadLaneResponse) GetLaneTicket() []byte {
 	return nil
 }
 
+func (x *OpenReadLaneResponse) GetTakesLookups() bool {
+	if x != nil {
+		return x.TakesLookups
+	}
+	return false
+}
+
 var File_tandem_storage_v1_lane_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_lane_service_proto_rawDesc = "" +
 	"\n" +
 	"$tandem/storage/v1/lane_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\"\x15\n" +
-	"\x13OpenReadLaneRequest\"7\n" +
+	"\x13OpenReadLaneRequest\"\\\n" +
 	"\x14OpenReadLaneResponse\x12\x1f\n" +
 	"\vlane_ticket\x18\x01 \x01(\fR\n" +
-	"laneTicket2z\n" +
+	"laneTicket\x12#\n" +
+	"\rtakes_lookups\x18\x02 \x01(\bR\ftakesLookups2z\n" +
 	"\vLaneService\x12k\n" +
 	"\fOpenReadLane\x12&.tandem.storage.v1.OpenReadLaneRequest\x1a'.tandem.storage.v1.OpenReadLaneResponse\"\b\x92\xf5\x18\x04node0\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 

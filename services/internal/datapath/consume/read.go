@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
@@ -37,6 +38,9 @@ type Client interface {
 	ReadUnbuffered(
 		ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 	) (ReadResult, error)
+	// LookUp makes one of lane.Lookups with the rights of a node. remote calls that method of a storage in another
+	// process.
+	LookUp(ctx context.Context, by *coordinator.Serving, request proto.Message, remote RemoteLookup) (proto.Message, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
 	// Ack finishes leased messages, and returns an error or nil for each handle.
@@ -54,6 +58,8 @@ type InProcessReader interface {
 	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
 	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) ReadResult
+	// LookUp is one try of Client.LookUp.
+	LookUp(ctx context.Context, request proto.Message) (proto.Message, error)
 	// FollowQueueBounds is one try of Client.FollowQueueBounds.
 	FollowQueueBounds(ctx context.Context, f QueueWatcher) error
 }

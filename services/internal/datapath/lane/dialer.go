@@ -33,7 +33,8 @@ type Dialer struct {
 	reported sync.Map // It has the addresses of those storages as keys.
 }
 
-// Wrap is client.Options.WrapConnection. Calls of SendGroups, Get and GetMany on the result use lanes where they can.
+// Wrap is client.Options.WrapConnection. Calls of SendGroups, Get, GetMany and the Lookups on the result use lanes
+// where they can.
 func (d *Dialer) Wrap(addr string, conn grpc.ClientConnInterface) grpc.ClientConnInterface {
 	s := &storage{ClientConnInterface: conn, dialer: d, addr: addr}
 	s.reads.pause = newPause()

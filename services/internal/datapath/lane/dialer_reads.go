@@ -57,6 +57,8 @@ type readLane struct {
 	*conn
 	end  context.CancelFunc // It ends the lane's stream, and so the lane.
 	used bool               // A read has taken it since the last look at its idle time. readLanes.mu guards it.
+
+	takesLookups bool
 }
 
 // Invoke implements grpc.ClientConnInterface.
@@ -66,7 +68,7 @@ func (s *storage) Invoke(ctx context.Context, method string, request, reply any,
 	out, _ := reply.(proto.Message)
 	if head.kind != 0 && ctx.Err() == nil && !trace.SpanContextFromContext(ctx).IsSampled() &&
 		readHeadSize+proto.Size(in) <= maxReadFrame {
-		if lane := s.takeReadLane(); lane != nil {
+		if lane := s.takeReadLane(head.kind); lane != nil {
 			refusal, failure := lane.read(ctx, head, in, out, placement, s.dialer.MaxMessage)
 			if failure == nil {
 				s.reads.putBack(lane)
@@ -95,7 +97,7 @@ func headOf(method string, opts []grpc.CallOption) (readHead, *Placement) {
 		}
 		return readHead{kind: kindGet}, nil
 	}
-	return readHead{}, nil
+	return readHead{kind: lookupKind(method, opts)}, nil
 }
 
 // read returns the storage's refusal of a read, or the failure after which the lane cannot be used.
@@ -148,12 +150,15 @@ func (c *conn) receiveRecords(table sizeTable, p *Placement) ([][]byte, error) {
 }
 
 // takeReadLane returns nil if no lane is idle. It then has one opened for later reads, if reads are frequent.
-func (s *storage) takeReadLane() *readLane {
+func (s *storage) takeReadLane(kind readKind) *readLane {
 	r := &s.reads
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if last := len(r.idle) - 1; last >= 0 {
 		lane := r.idle[last]
+		if kind >= kindFirstLookup && !lane.takesLookups {
+			return nil
+		}
 		r.idle, lane.used = slices.Delete(r.idle, last, last+1), true
 		return lane
 	}
@@ -183,8 +188,7 @@ func (s *storage) runReadLane(isFirst bool) {
 		s.reads.finishOpening(nil, errNotNear)
 		return
 	}
-	stream, opened, err := s.openReadLane(ctx, cancel)
-	lane := &readLane{conn: opened, end: cancel}
+	stream, lane, err := s.openReadLane(ctx, cancel)
 	if s.reads.finishOpening(lane, err); err != nil {
 		return
 	}
@@ -203,7 +207,7 @@ func (s *storage) runReadLane(isFirst bool) {
 
 func (s *storage) openReadLane(
 	ctx context.Context, cancel context.CancelFunc,
-) (storagev1.LaneService_OpenReadLaneClient, *conn, error) {
+) (storagev1.LaneService_OpenReadLaneClient, *readLane, error) {
 	tooSlow := time.AfterFunc(openingTimeout, cancel)
 	service := storagev1.NewLaneServiceClient(s.ClientConnInterface)
 	stream, err := service.OpenReadLane(ctx, &storagev1.OpenReadLaneRequest{})
@@ -214,8 +218,8 @@ func (s *storage) openReadLane(
 	if tooSlow.Stop(); err != nil || len(granted.GetLaneTicket()) != ticketSize {
 		return nil, nil, errors.Join(errNoGreeting, err)
 	}
-	lane, err := s.open(ctx, granted.GetLaneTicket())
-	return stream, lane, err
+	opened, err := s.open(ctx, granted.GetLaneTicket())
+	return stream, &readLane{conn: opened, end: cancel, takesLookups: granted.GetTakesLookups()}, err
 }
 
 func (r *readLanes) finishOpening(lane *readLane, err error) {

@@ -20,6 +20,7 @@ const (
 	kindGet readKind = iota + 1
 	kindGetMany
 	kindGetRecords // It is a Get whose records follow the answer's frame.
+	kindFirstLookup
 )
 
 // These are the first bytes of answers.
@@ -50,7 +51,7 @@ func (h readHead) appendTo(b []byte) []byte {
 	return binary.BigEndian.AppendUint16(b, uint16(h.added))
 }
 
-// decodeRead returns the head of a read and its request, which is a GetRequest or a GetManyRequest.
+// decodeRead returns the head of a read and its request.
 func decodeRead(frame []byte) (h readHead, request proto.Message, _ error) {
 	if len(frame) < readHeadSize {
 		return h, nil, errMalformed.WithMsg("a read has only %d bytes", len(frame))
@@ -67,6 +68,8 @@ func decodeRead(frame []byte) (h readHead, request proto.Message, _ error) {
 		request = new(storagev1.GetRequest)
 	case h.kind == kindGetMany:
 		request = new(storagev1.GetManyRequest)
+	case h.kind >= kindFirstLookup && int(h.kind-kindFirstLookup) < len(Lookups):
+		request = Lookups[h.kind-kindFirstLookup].Request.ProtoReflect().New().Interface()
 	default:
 		return h, nil, errMalformed.WithMsg("a read is of the unknown kind %d", h.kind)
 	}

@@ -68,6 +68,29 @@ func TestALaneAnswersAsGRPCDoes(t *testing.T) {
 	})
 }
 
+func TestALookupTakesALaneOnlyIfBothSidesAllowIt(t *testing.T) {
+	t.Parallel()
+	r := startRig(t, grpcx.TLSSection{})
+	r.awaitReadLane()
+	messages, req := storagev1.NewMessageServiceClient(r.wrapped), &storagev1.GetByKeyRequest{BeforeOffset: 7}
+	if resp, err := messages.GetByKey(t.Context(), req, AsNode{}); err != nil || resp.GetNextBeforeOffset() != 7 {
+		t.Errorf("a lookup on a lane yields %v, %v", resp, err)
+	}
+	// The rig's gRPC server lacks the method.
+	if _, err := messages.GetByKey(t.Context(), req); errdefs.ClassOf(err) != errdefs.Unimplemented {
+		t.Errorf("a lookup without the option yields %v", err)
+	}
+	reads := &r.wrapped.(*storage).reads
+	reads.mu.Lock()
+	for _, lane := range reads.idle {
+		lane.takesLookups = false
+	}
+	reads.mu.Unlock()
+	if _, err := messages.GetByKey(t.Context(), req, AsNode{}); errdefs.ClassOf(err) != errdefs.Unimplemented {
+		t.Errorf("a lookup at a storage of 0.9.0 yields %v", err)
+	}
+}
+
 func TestAReadThatIsTracedOrAwaitsItsHeaderGoesByGRPC(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, grpcx.TLSSection{})
@@ -198,7 +221,7 @@ func TestAMalformedReadEndsItsLane(t *testing.T) {
 	for name, frame := range map[string][]byte{
 		"oversized":       binary.BigEndian.AppendUint32(nil, maxReadFrame+1),
 		"empty":           {0, 0, 0, 0},
-		"an unknown kind": readFrame(t, readHead{kind: 9}, nil),
+		"an unknown kind": readFrame(t, readHead{kind: 99}, nil),
 		"too much room":   readFrame(t, readHead{kind: kindGetRecords, added: maxAdded + 1}, nil),
 		"no protobuf":     {0, 0, 0, 8, 1, 0, 0, 0, 1, 0, 0, 0xFF},
 	} {

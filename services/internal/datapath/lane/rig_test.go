@@ -118,6 +118,10 @@ func (r *rig) SendGroups(stream storagev1.SendService_SendGroupsServer) (err err
 func (r *rig) OpenReadLane(_ *storagev1.OpenReadLaneRequest, stream storagev1.LaneService_OpenReadLaneServer) error {
 	err := r.lanes.ServeReads(stream, func(ctx context.Context, read *Read) {
 		r.laneReads.Add(1)
+		if byKey, ok := read.Request.(*storagev1.GetByKeyRequest); ok {
+			read.Answer(&storagev1.GetByKeyResponse{NextBeforeOffset: byKey.GetBeforeOffset()}, nil)
+			return
+		}
 		req, ok := read.Request.(*storagev1.GetRequest)
 		if !ok {
 			read.Answer(&storagev1.GetManyResponse{Results: []*storagev1.GetResponse{{NextQueueOffset: 7}}}, nil)

@@ -15,9 +15,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
-// Read is a call of Get or GetMany that has come on a lane. Only the goroutine of its handler uses it.
+// Read is a call of Get, GetMany or a Lookup that has come on a lane. Only the goroutine of its handler uses it.
 type Read struct {
-	// Request is a *storagev1.GetRequest or a *storagev1.GetManyRequest.
+	// Request is the request of that method.
 	Request proto.Message
 	// WantsRecords says that the answer to a raw Get is given by AddRecord, and not in the reply's field.
 	WantsRecords bool
@@ -82,7 +82,7 @@ func (s *Server) ServeReads(
 	g := s.grant(ctx)
 	defer s.revoke(g)
 	defer context.AfterFunc(ctx, func() { s.revoke(g) })()
-	if err := stream.Send(&storagev1.OpenReadLaneResponse{LaneTicket: g.ticket[:]}); err != nil {
+	if err := stream.Send(&storagev1.OpenReadLaneResponse{LaneTicket: g.ticket[:], TakesLookups: true}); err != nil {
 		return err
 	}
 	select {

@@ -17,19 +17,14 @@ import (
 type Lanes struct {
 	storagev1.UnimplementedLaneServiceServer
 
-	server *lane.Server
-	reader *MessageServer
-	// Each read counts as a call of one of these methods.
-	get, getMany *grpcx.Entry
+	server  *lane.Server
+	reader  *MessageServer
+	entries readEntries // Each read counts as a call of one of these methods.
 }
 
 // NewLanes makes the service.
 func NewLanes(lanes *lane.Server, service *MessageServer, server *grpcx.Server) *Lanes {
-	return &Lanes{
-		server: lanes, reader: service,
-		get:     server.Entry(storagev1.MessageService_Get_FullMethodName),
-		getMany: server.Entry(storagev1.MessageService_GetMany_FullMethodName),
-	}
+	return &Lanes{server: lanes, reader: service, entries: newReadEntries(server)}
 }
 
 // OpenReadLane implements LaneService.
@@ -38,22 +33,22 @@ func (s *Lanes) OpenReadLane(_ *storagev1.OpenReadLaneRequest, stream storagev1.
 }
 
 func (s *Lanes) serve(ctx context.Context, r *lane.Read) {
-	method := s.get
-	if _, many := r.Request.(*storagev1.GetManyRequest); many {
-		method = s.getMany
-	}
 	var reply proto.Message
-	method.Run(ctx, func(ctx context.Context) (replyBytes int, err error) {
-		reply, err = s.read(ctx, r)
+	s.entries.of(r.Request).Run(ctx, func(ctx context.Context) (replyBytes int, err error) {
+		switch req := r.Request.(type) {
+		case *storagev1.GetRequest:
+			reply, err = s.get(ctx, r, req)
+		case *storagev1.GetManyRequest:
+			reply, err = s.reader.getMany(ctx, nil, req, store.Layout{Buffer: r.Buffer})
+		default:
+			reply, err = s.reader.lookUp(ctx, req)
+			return proto.Size(reply), err
+		}
 		return r.RecordBytes(), err
 	}, func(err error) { r.Answer(reply, err) })
 }
 
-func (s *Lanes) read(ctx context.Context, r *lane.Read) (proto.Message, error) {
-	if many, ok := r.Request.(*storagev1.GetManyRequest); ok {
-		return s.reader.getMany(ctx, nil, many, store.Layout{Buffer: r.Buffer})
-	}
-	req, _ := r.Request.(*storagev1.GetRequest)
+func (s *Lanes) get(ctx context.Context, r *lane.Read, req *storagev1.GetRequest) (proto.Message, error) {
 	list := takeList()
 	defer releaseList(list)
 	into := store.Layout{Buffer: r.Buffer, Added: r.Added}

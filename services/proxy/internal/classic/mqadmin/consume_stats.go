@@ -263,10 +263,7 @@ func fetchStoreTimes(ctx context.Context, b *broker, positions []*storagev1.Queu
 		for _, i := range part {
 			req.Positions = append(req.Positions, positions[i])
 		}
-		ask := func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
-			return m.GetHeads(ctx, req)
-		}
-		resp, err := brokers.AskMaster(ctx, b, ask)
+		resp, err := brokers.LookUp(ctx, b, storagev1.MessageServiceClient.GetHeads, req)
 		if err != nil {
 			return nil, err
 		}

@@ -90,9 +90,7 @@ func liteGroupsByParent(ctx context.Context, r *request, b *broker) (map[string]
 func fetchQueuePage(
 	ctx context.Context, b *broker, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
-	return brokers.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
-		return m.ListQueues(ctx, req)
-	})
+	return brokers.LookUp(ctx, b, storagev1.MessageServiceClient.ListQueues, req)
 }
 
 // liteExpiryMinutes returns the expiry of a parent's lite topics as RocketMQ has it: -1 means never.

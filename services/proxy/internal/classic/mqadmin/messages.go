@@ -155,10 +155,7 @@ func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 		MaxMessages: int32(n.maxPerBroker), MaxBytes: int32(min(n.bytesLeft, pageBytes)),
 	}
 	for {
-		ask := func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
-			return m.GetByKey(ctx, req)
-		}
-		resp, err := brokers.AskMaster(ctx, b, ask)
+		resp, err := brokers.LookUp(ctx, b, storagev1.MessageServiceClient.GetByKey, req)
 		if err == nil {
 			err = n.add(resp.GetMessages())
 		}

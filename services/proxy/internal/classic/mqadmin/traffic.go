@@ -25,9 +25,8 @@ type trafficCountGetter = func(*storagev1.TrafficCount) int64
 func getTraffic(
 	ctx context.Context, b *broker, kind storagev1.TrafficKind, topic, group string,
 ) (*storagev1.GetTrafficResponse, error) {
-	return brokers.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
-		return m.GetTraffic(ctx, &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group})
-	})
+	req := &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group}
+	return brokers.LookUp(ctx, b, storagev1.MessageServiceClient.GetTraffic, req)
 }
 
 // ignoreUncounted drops the error of a storage that counts too many names.

@@ -130,10 +130,7 @@ func (s *Service) brokerOfOriginal(
 		if b == chosen || !b.Up() || req.GetTopic() == "" || req.GetKey() == "" {
 			return nil
 		}
-		ask := func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
-			return m.GetByKey(ctx, req)
-		}
-		found, err := brokers.AskMaster(ctx, b, ask)
+		found, err := brokers.LookUp(ctx, b, storagev1.MessageServiceClient.GetByKey, req)
 		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
 			cancel()
 		}
