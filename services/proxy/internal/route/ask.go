@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -62,8 +63,18 @@ func (b *Broker) findCachedTopic(name string, f requiredFreshness) (brokerTopic,
 	return brokerTopic{e, restrictionOf(marker.value)}, ok
 }
 
-// findTopic looks up a topic and the broker group's restriction in parallel.
+// findTopic looks up a topic and the broker group's restriction, in parallel if the table has changed lately. Otherwise
+// the version in the topic's answer usually vouches for the cached restriction.
 func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness) (found brokerTopic) {
+	knowsRestriction := func() bool { return b.isUnchanged(b.topicCache.peek(rocketmq.TopicWiped)) }
+	if began := time.Now(); f == freshIfQuick && knowsRestriction() {
+		found.cached = b.topicCache.getWithState(ctx, name, f)
+		if hasFailed := found.err != nil || found.lookedUpAt.Before(began); hasFailed || knowsRestriction() {
+			f = cachedOnly
+		}
+		found.restriction = b.getRestriction(ctx, f)
+		return found
+	}
 	var marker sync.WaitGroup
 	marker.Go(func() { found.restriction = b.getRestriction(ctx, f) })
 	found.cached = b.topicCache.getWithState(ctx, name, f)

@@ -74,3 +74,36 @@ func TestASlowBrokerGroupDelaysNoRequestToAnother(t *testing.T) {
 		}
 	})
 }
+
+func TestARouteAsksForTheRestrictionOnlyAfterAChangeOfTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, _ := heldCluster(t, 1)
+		b := c.brokers[0]
+		var lookups atomic.Int32
+		var isWiped atomic.Bool
+		b.topicCache.fetch = func(_ context.Context, name string) (*config.Topic, error) {
+			lookups.Add(1)
+			if isWiped.Load() {
+				b.topicsHistory.observe(&config.Version{Counter: 2})
+				return &config.Topic{Name: name, Perm: new(int32(0))}, nil
+			}
+			b.topicsHistory.observe(&config.Version{Counter: 1})
+			return &config.Topic{Name: name, Perm: new(int32(permReadWrite))}, nil
+		}
+		route := func() (found brokerTopic, asked int32) {
+			<-time.After(time.Millisecond)
+			found = b.findTopic(t.Context(), "t", freshIfQuick)
+			synctest.Wait()
+			return found, lookups.Swap(0)
+		}
+		route()
+		route() // The version vouches only for lookups that began after it was first seen.
+		if found, asked := route(); asked != 1 || found.restriction.writeWiped {
+			t.Errorf("an unchanged table: %d lookups and %+v", asked, found.restriction)
+		}
+		isWiped.Store(true)
+		if found, asked := route(); asked != 2 || !found.restriction.writeWiped {
+			t.Errorf("a changed table: %d lookups and %+v", asked, found.restriction)
+		}
+	})
+}

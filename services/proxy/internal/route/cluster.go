@@ -173,7 +173,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		opts:            o,
 		ProxyDialer:     dialer,
 		configSyncConns: conns,
-		runInBackground: func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
+		runInBackground: func(f func(context.Context)) { lookups.Go(func() { grpcx.GrowStack(); f(background) }) },
 		stopLookups:     func() { cancel(); lookups.Wait() },
 	}
 	for _, a := range o.Brokers {
