@@ -1,10 +1,11 @@
 package groups
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,12 +55,12 @@ type subscriptionData struct {
 // jsonList is a JSON array. It may be written as {} if it is empty, because Lua has one type for arrays and objects.
 type jsonList[T any] []T
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (l *jsonList[T]) UnmarshalJSON(text []byte) error {
-	if inner, isObject := bytes.CutPrefix(text, []byte("{")); isObject && string(bytes.TrimSpace(inner)) == "}" {
-		return nil
+// UnmarshalJSONFrom implements jsonv2.UnmarshalerFrom, with which a list is scanned only once.
+func (l *jsonList[T]) UnmarshalJSONFrom(in *jsontext.Decoder) error {
+	if in.PeekKind() == '{' {
+		return jsonv2.UnmarshalDecode(in, new(struct{}), jsonv2.RejectUnknownMembers(true))
 	}
-	return json.Unmarshal(text, (*[]T)(l))
+	return jsonv2.UnmarshalDecode(in, (*[]T)(l))
 }
 
 // javaEnum is the name of a Java enum value, or its ordinal as some clients write it.
