@@ -220,7 +220,7 @@ func table() map[string]string {
 		"services/internal/datapath/sendgroup":        "grpcx rocketmq/record gen",
 		"services/internal/datapath/produce":          "backoff network packedbatch client grpcx rocketmq/record gen services/internal/datapath/sendgroup services/internal/datapath/sendorder services/internal/datapath/lane services/internal/datapath/admission",
 		"services/internal/datapath/consume":          "network client/coordinator backoff grpcx rocketmq rocketmq/record gen services/internal/datapath/lane",
-		"services/internal/datapath/inprocess":        "network client client/coordinator gen services/internal/datapath/sendgroup services/internal/datapath/consume",
+		"services/internal/datapath/inprocess":        "client/config network client client/coordinator gen services/internal/datapath/sendgroup services/internal/datapath/consume",
 		"services/internal/datapath/sendorder":        "",
 		"services/internal/datapath/admission":        "watermark",
 		"services/internal/datapath/lane":             "backoff grpcx grpcx/protosniff gen",
@@ -239,9 +239,9 @@ func table() map[string]string {
 
 		// The parts of classic, from the bottom up. The transport must not learn the codes of requests.
 		"services/proxy/internal/classic/transport":   "overload grpcx rocketmq/record rocketmq/remoting rocketmq/remoting/frame",
-		"services/proxy/internal/classic/wire":        "classic/transport client services/internal/filter gen rocketmq rocketmq/record rocketmq/remoting/frame services/internal/datapath/consume",
+		"services/proxy/internal/classic/wire":        "rights services/internal/datapath/sendgroup classic/transport client services/internal/filter gen rocketmq rocketmq/record rocketmq/remoting/frame services/internal/datapath/consume",
 		"services/proxy/internal/classic/brokers":     "classic/transport classic/wire backoff client client/config client/coordinator core gen grpcx network rocketmq rocketmq/record route",
-		"services/proxy/internal/classic/requests":    "usage classic/transport classic/wire classic/brokers access client core grpcx/authz rights rocketmq/remoting rocketmq/remoting/frame route services/internal/filter client/config rocketmq",
+		"services/proxy/internal/classic/requests":    "rocketmq/record usage classic/transport classic/wire classic/brokers access client core grpcx/authz rights rocketmq/remoting rocketmq/remoting/frame route services/internal/filter client/config rocketmq",
 		"services/proxy/internal/classic/clients":     "classic/transport classic/wire classic/brokers classic/requests access client core gen grpcx rights rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame route",
 		"services/proxy/internal/classic/nameserver":  "classic/wire classic/brokers classic/requests access client/config peers rocketmq rocketmq/remoting/frame route",
 		"services/proxy/internal/classic/mqadmin":     "classic/transport classic/wire classic/brokers classic/requests classic/clients classic/nameserver client client/config core gen grpcx/authz rights rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting rocketmq/remoting/frame route services/internal/datapath/sendgroup services/internal/datapath/produce",

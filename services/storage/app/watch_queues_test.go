@@ -6,8 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
@@ -59,6 +64,61 @@ func TestWatchQueuesShowsRetention(t *testing.T) {
 		})
 	}
 	testkit.Must(t, err)
+}
+
+func TestAWatchWithAPauseCollectsChanges(t *testing.T) {
+	t.Parallel()
+	n := group(t, asyncMaster, 0)[0]
+	n.start().awaitWritable()
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	const pause = 200 * time.Millisecond
+	began, answers := time.Now(), 0
+	stream, err := n.message().WatchQueues(ctx, &storagev1.WatchQueuesRequest{Pause: durationpb.New(pause)})
+	testkit.Must(t, err)
+	for end := int64(0); end < 3; answers++ {
+		resp, err := stream.Recv()
+		testkit.Must(t, err)
+		for _, q := range resp.GetQueues() {
+			end = q.GetMaxQueueOffset()
+		}
+		n.put([]byte("x"), to("T", 0))
+	}
+	if took := time.Since(began); took < time.Duration(answers-1)*pause {
+		t.Errorf("%d answers in %v", answers, took)
+	}
+}
+
+func TestQueuesOfSeveralTopicsAreListedInPages(t *testing.T) {
+	t.Parallel()
+	n := group(t, asyncMaster, 0)[0]
+	n.start().awaitWritable()
+	for _, topic := range []string{"A", "B", "C"} {
+		n.put([]byte("x"), to(topic, 0))
+		last := n.put([]byte("x"), to(topic, 1))
+		testkit.Must(t, n.app.dispatch.Dispatched().Wait(t.Context(), last.GetOffset()+1))
+	}
+	for size := range int32(5) {
+		var got []string
+		req := &storagev1.ListQueuesRequest{Topics: []string{"C", "Absent", "A", "C"}, PageSize: size}
+		for more := true; more; more = req.GetPageToken() != "" {
+			resp, err := n.message().ListQueues(t.Context(), req)
+			testkit.Must(t, err)
+			for _, q := range resp.GetQueues() {
+				got = append(got, fmt.Sprint(q.GetTopic(), q.GetQueueId()))
+			}
+			req.PageToken = resp.GetNextPageToken()
+		}
+		if want := []string{"A0", "A1", "C0", "C1"}; !slices.Equal(got, want) {
+			t.Errorf("pages of %d: %v, want %v", size, got, want)
+		}
+	}
+	for _, bad := range []*storagev1.ListQueuesRequest{{Topics: []string{"A", ""}}, {Topics: []string{"A"}, Topic: "B"}} {
+		_, err := n.message().ListQueues(t.Context(), bad)
+		if errdefs.ClassOf(grpcx.FromStatus(err)) != errdefs.InvalidArgument {
+			t.Errorf("%v: %v", bad, err)
+		}
+	}
 }
 
 func TestGetMany(t *testing.T) {

@@ -1987,8 +1987,10 @@ type GetByOffsetRequest struct {
 	Size int32 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	// Asks for the response's `delivery_state` and `delivery_timestamp`.
 	WithDeliveryState bool `protobuf:"varint,3,opt,name=with_delivery_state,json=withDeliveryState,proto3" json:"with_delivery_state,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Asks for `record` in place of `message`.
+	Raw           bool `protobuf:"varint,4,opt,name=raw,proto3" json:"raw,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetByOffsetRequest) Reset() {
@@ -2042,6 +2044,13 @@ func (x *GetByOffsetRequest) GetWithDeliveryState() bool {
 	return false
 }
 
+func (x *GetByOffsetRequest) GetRaw() bool {
+	if x != nil {
+		return x.Raw
+	}
+	return false
+}
+
 type GetByOffsetResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Message *StoredMessage         `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
@@ -2049,8 +2058,10 @@ type GetByOffsetResponse struct {
 	DeliveryState DeliveryState `protobuf:"varint,2,opt,name=delivery_state,json=deliveryState,proto3,enum=tandem.storage.v1.DeliveryState" json:"delivery_state,omitempty"`
 	// When a delayed message is or was due, in milliseconds since 1970. It comes with `delivery_state`.
 	DeliveryTimestamp int64 `protobuf:"varint,3,opt,name=delivery_timestamp,json=deliveryTimestamp,proto3" json:"delivery_timestamp,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The record as it lies in the log.
+	Record        []byte `protobuf:"bytes,4,opt,name=record,proto3" json:"record,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetByOffsetResponse) Reset() {
@@ -2104,6 +2115,13 @@ func (x *GetByOffsetResponse) GetDeliveryTimestamp() int64 {
 	return 0
 }
 
+func (x *GetByOffsetResponse) GetRecord() []byte {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
 type ListQueuesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this topic; empty: all, except the queues of lite topics (`%LMQ%$parent$name`).
@@ -2121,7 +2139,9 @@ type ListQueuesRequest struct {
 	// With lite_parent: only queues whose last message was stored before this time, milliseconds since 1970; 0: all.
 	StoredBefore int64 `protobuf:"varint,7,opt,name=stored_before,json=storedBefore,proto3" json:"stored_before,omitempty"`
 	// With a topic: only this queue.
-	QueueId       *int32 `protobuf:"varint,8,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
+	QueueId *int32 `protobuf:"varint,8,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
+	// In place of a topic: only these topics, 1,000 at most.
+	Topics        []string `protobuf:"bytes,9,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2210,6 +2230,13 @@ func (x *ListQueuesRequest) GetQueueId() int32 {
 		return *x.QueueId
 	}
 	return 0
+}
+
+func (x *ListQueuesRequest) GetTopics() []string {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
 }
 
 type Queue struct {
@@ -2606,7 +2633,9 @@ func (x *RecordTopicDeletionResponse) GetBelowOffset() int64 {
 type WatchQueuesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also report the queues of lite topics. A queue that has expired comes with the offsets 0.
-	WithLite      bool `protobuf:"varint,1,opt,name=with_lite,json=withLite,proto3" json:"with_lite,omitempty"`
+	WithLite bool `protobuf:"varint,1,opt,name=with_lite,json=withLite,proto3" json:"with_lite,omitempty"`
+	// The pause after each list, whose changes come together in the next one; none: each change comes at once.
+	Pause         *durationpb.Duration `protobuf:"bytes,2,opt,name=pause,proto3" json:"pause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2646,6 +2675,13 @@ func (x *WatchQueuesRequest) GetWithLite() bool {
 		return x.WithLite
 	}
 	return false
+}
+
+func (x *WatchQueuesRequest) GetPause() *durationpb.Duration {
+	if x != nil {
+		return x.Pause
+	}
+	return nil
 }
 
 type WatchQueuesResponse struct {
@@ -3242,7 +3278,9 @@ type GetByKeyRequest struct {
 	MaxMessages int32 `protobuf:"varint,6,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
 	MaxBytes    int32 `protobuf:"varint,7,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Only messages that start before this offset of the log; 0: no bound.
-	BeforeOffset  int64 `protobuf:"varint,8,opt,name=before_offset,json=beforeOffset,proto3" json:"before_offset,omitempty"`
+	BeforeOffset int64 `protobuf:"varint,8,opt,name=before_offset,json=beforeOffset,proto3" json:"before_offset,omitempty"`
+	// Asks for `records` in place of `messages`.
+	Raw           bool `protobuf:"varint,9,opt,name=raw,proto3" json:"raw,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3333,14 +3371,23 @@ func (x *GetByKeyRequest) GetBeforeOffset() int64 {
 	return 0
 }
 
+func (x *GetByKeyRequest) GetRaw() bool {
+	if x != nil {
+		return x.Raw
+	}
+	return false
+}
+
 type GetByKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Newest first.
 	Messages []*StoredMessage `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	// The before_offset that returns the older matches, on any node of the group; 0: there are none.
 	NextBeforeOffset int64 `protobuf:"varint,2,opt,name=next_before_offset,json=nextBeforeOffset,proto3" json:"next_before_offset,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The records as they lie in the log, newest first.
+	Records       [][]byte `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetByKeyResponse) Reset() {
@@ -3385,6 +3432,13 @@ func (x *GetByKeyResponse) GetNextBeforeOffset() int64 {
 		return x.NextBeforeOffset
 	}
 	return 0
+}
+
+func (x *GetByKeyResponse) GetRecords() [][]byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
 }
 
 var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
@@ -3555,15 +3609,17 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x11next_queue_offset\x18\x02 \x01(\x03R\x0fnextQueueOffset\x12(\n" +
 	"\x10max_queue_offset\x18\x03 \x01(\x03R\x0emaxQueueOffset\x12=\n" +
 	"\vslave_hints\x18\x04 \x03(\v2\x1c.tandem.storage.v1.SlaveHintR\n" +
-	"slaveHints\"p\n" +
+	"slaveHints\"\x82\x01\n" +
 	"\x12GetByOffsetRequest\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x05R\x04size\x12.\n" +
-	"\x13with_delivery_state\x18\x03 \x01(\bR\x11withDeliveryState\"\xc9\x01\n" +
+	"\x13with_delivery_state\x18\x03 \x01(\bR\x11withDeliveryState\x12\x10\n" +
+	"\x03raw\x18\x04 \x01(\bR\x03raw\"\xe1\x01\n" +
 	"\x13GetByOffsetResponse\x12:\n" +
 	"\amessage\x18\x01 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\x12G\n" +
 	"\x0edelivery_state\x18\x02 \x01(\x0e2 .tandem.storage.v1.DeliveryStateR\rdeliveryState\x12-\n" +
-	"\x12delivery_timestamp\x18\x03 \x01(\x03R\x11deliveryTimestamp\"\x98\x02\n" +
+	"\x12delivery_timestamp\x18\x03 \x01(\x03R\x11deliveryTimestamp\x12\x16\n" +
+	"\x06record\x18\x04 \x01(\fR\x06record\"\xb0\x02\n" +
 	"\x11ListQueuesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -3574,7 +3630,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\vlite_parent\x18\x06 \x01(\tR\n" +
 	"liteParent\x12#\n" +
 	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\x12\x1e\n" +
-	"\bqueue_id\x18\b \x01(\x05H\x00R\aqueueId\x88\x01\x01B\v\n" +
+	"\bqueue_id\x18\b \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x16\n" +
+	"\x06topics\x18\t \x03(\tR\x06topicsB\v\n" +
 	"\t_queue_id\"\xfe\x02\n" +
 	"\x05Queue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -3604,9 +3661,10 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12#\n" +
 	"\rafter_removal\x18\x02 \x01(\bR\fafterRemoval\"@\n" +
 	"\x1bRecordTopicDeletionResponse\x12!\n" +
-	"\fbelow_offset\x18\x01 \x01(\x03R\vbelowOffset\"1\n" +
+	"\fbelow_offset\x18\x01 \x01(\x03R\vbelowOffset\"b\n" +
 	"\x12WatchQueuesRequest\x12\x1b\n" +
-	"\twith_lite\x18\x01 \x01(\bR\bwithLite\"\x96\x01\n" +
+	"\twith_lite\x18\x01 \x01(\bR\bwithLite\x12/\n" +
+	"\x05pause\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05pause\"\x96\x01\n" +
 	"\x13WatchQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
@@ -3649,7 +3707,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x14SearchOffsetResponse\x12!\n" +
 	"\fqueue_offset\x18\x01 \x01(\x03R\vqueueOffset\x12(\n" +
 	"\x10min_queue_offset\x18\x02 \x01(\x03R\x0eminQueueOffset\x12(\n" +
-	"\x10max_queue_offset\x18\x03 \x01(\x03R\x0emaxQueueOffset\"\x80\x02\n" +
+	"\x10max_queue_offset\x18\x03 \x01(\x03R\x0emaxQueueOffset\"\x92\x02\n" +
 	"\x0fGetByKeyRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
@@ -3658,10 +3716,12 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\fto_timestamp\x18\x05 \x01(\x03R\vtoTimestamp\x12!\n" +
 	"\fmax_messages\x18\x06 \x01(\x05R\vmaxMessages\x12\x1b\n" +
 	"\tmax_bytes\x18\a \x01(\x05R\bmaxBytes\x12#\n" +
-	"\rbefore_offset\x18\b \x01(\x03R\fbeforeOffset\"~\n" +
+	"\rbefore_offset\x18\b \x01(\x03R\fbeforeOffset\x12\x10\n" +
+	"\x03raw\x18\t \x01(\bR\x03raw\"\x98\x01\n" +
 	"\x10GetByKeyResponse\x12<\n" +
 	"\bmessages\x18\x01 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12,\n" +
-	"\x12next_before_offset\x18\x02 \x01(\x03R\x10nextBeforeOffset*\xaa\x02\n" +
+	"\x12next_before_offset\x18\x02 \x01(\x03R\x10nextBeforeOffset\x12\x18\n" +
+	"\arecords\x18\x03 \x03(\fR\arecords*\xaa\x02\n" +
 	"\tPutStatus\x12\x1a\n" +
 	"\x16PUT_STATUS_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11PUT_STATUS_PUT_OK\x10\x01\x12!\n" +
@@ -3815,54 +3875,55 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	2,  // 29: tandem.storage.v1.GetByOffsetResponse.delivery_state:type_name -> tandem.storage.v1.DeliveryState
 	25, // 30: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
 	25, // 31: tandem.storage.v1.ExpireLiteQueuesRequest.queues:type_name -> tandem.storage.v1.Queue
-	25, // 32: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	34, // 33: tandem.storage.v1.FollowQueuesRequest.wishes:type_name -> tandem.storage.v1.RecordWish
-	35, // 34: tandem.storage.v1.FollowQueuesRequest.pulled:type_name -> tandem.storage.v1.PulledRecords
-	18, // 35: tandem.storage.v1.PushedRecords.read:type_name -> tandem.storage.v1.GetResponse
-	25, // 36: tandem.storage.v1.FollowQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	36, // 37: tandem.storage.v1.FollowQueuesResponse.records:type_name -> tandem.storage.v1.PushedRecords
-	17, // 38: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	6,  // 39: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	9,  // 40: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	12, // 41: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	14, // 42: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	15, // 43: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	20, // 44: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	22, // 45: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	40, // 46: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	44, // 47: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	45, // 48: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	24, // 49: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	46, // 50: tandem.storage.v1.MessageService.ListTopicSizes:input_type -> tandem.storage.v1.ListTopicSizesRequest
-	31, // 51: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	33, // 52: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
-	27, // 53: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
-	29, // 54: tandem.storage.v1.MessageService.RecordTopicDeletion:input_type -> tandem.storage.v1.RecordTopicDeletionRequest
-	38, // 55: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	47, // 56: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	8,  // 57: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	11, // 58: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	13, // 59: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	18, // 60: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	16, // 61: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	21, // 62: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	23, // 63: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	41, // 64: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	48, // 65: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	49, // 66: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	26, // 67: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	50, // 68: tandem.storage.v1.MessageService.ListTopicSizes:output_type -> tandem.storage.v1.ListTopicSizesResponse
-	32, // 69: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	37, // 70: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
-	28, // 71: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
-	30, // 72: tandem.storage.v1.MessageService.RecordTopicDeletion:output_type -> tandem.storage.v1.RecordTopicDeletionResponse
-	39, // 73: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	51, // 74: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	57, // [57:75] is the sub-list for method output_type
-	39, // [39:57] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	43, // 32: tandem.storage.v1.WatchQueuesRequest.pause:type_name -> google.protobuf.Duration
+	25, // 33: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	34, // 34: tandem.storage.v1.FollowQueuesRequest.wishes:type_name -> tandem.storage.v1.RecordWish
+	35, // 35: tandem.storage.v1.FollowQueuesRequest.pulled:type_name -> tandem.storage.v1.PulledRecords
+	18, // 36: tandem.storage.v1.PushedRecords.read:type_name -> tandem.storage.v1.GetResponse
+	25, // 37: tandem.storage.v1.FollowQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	36, // 38: tandem.storage.v1.FollowQueuesResponse.records:type_name -> tandem.storage.v1.PushedRecords
+	17, // 39: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	6,  // 40: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	9,  // 41: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	12, // 42: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	14, // 43: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	15, // 44: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	20, // 45: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	22, // 46: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	40, // 47: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	44, // 48: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	45, // 49: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	24, // 50: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	46, // 51: tandem.storage.v1.MessageService.ListTopicSizes:input_type -> tandem.storage.v1.ListTopicSizesRequest
+	31, // 52: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	33, // 53: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
+	27, // 54: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
+	29, // 55: tandem.storage.v1.MessageService.RecordTopicDeletion:input_type -> tandem.storage.v1.RecordTopicDeletionRequest
+	38, // 56: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	47, // 57: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	8,  // 58: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	11, // 59: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	13, // 60: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	18, // 61: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	16, // 62: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	21, // 63: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	23, // 64: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	41, // 65: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	48, // 66: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	49, // 67: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	26, // 68: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	50, // 69: tandem.storage.v1.MessageService.ListTopicSizes:output_type -> tandem.storage.v1.ListTopicSizesResponse
+	32, // 70: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	37, // 71: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
+	28, // 72: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
+	30, // 73: tandem.storage.v1.MessageService.RecordTopicDeletion:output_type -> tandem.storage.v1.RecordTopicDeletionResponse
+	39, // 74: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	51, // 75: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	58, // [58:76] is the sub-list for method output_type
+	40, // [40:58] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }

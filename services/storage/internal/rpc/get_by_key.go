@@ -40,7 +40,14 @@ func (s *MessageServer) GetByKey(
 		return nil, err
 	}
 	countRead(who, found...)
-	resp := &storagev1.GetByKeyResponse{Messages: storedOf(found)}
+	resp := &storagev1.GetByKeyResponse{}
+	if req.GetRaw() {
+		for i := range found {
+			resp.Records = append(resp.Records, found[i].Bytes)
+		}
+	} else {
+		resp.Messages = storedOf(found)
+	}
 	if more {
 		resp.NextBeforeOffset = found[len(found)-1].Offset
 	}

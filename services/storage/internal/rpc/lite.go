@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -27,6 +28,8 @@ func (s *MessageServer) listPage(
 ) (queues []store.QueueInfo, err error) {
 	topic, parent := req.GetTopic(), req.GetLiteParent()
 	switch {
+	case len(req.GetTopics()) > 0:
+		return s.listTopics(who, req, after, limit)
 	case parent != "" && topic != "":
 		return nil, errdefs.Invalid("lite_parent", "is set together with topic").WithRemedy("set only one of them")
 	case req.GetStoredBefore() < 0 || req.GetStoredBefore() > 0 && parent == "":
@@ -56,6 +59,28 @@ func (s *MessageServer) listPage(
 		l.After, l.Limit = some[len(some)-1].Topic, max(limit, defaultPage)
 	}
 	return queues[:min(len(queues), limit)], err
+}
+
+// listTopics is listPage for a request that names several topics.
+func (s *MessageServer) listTopics(
+	who *authz.Caller, req *storagev1.ListQueuesRequest, after store.QueueInfo, limit int,
+) (queues []store.QueueInfo, _ error) {
+	topics := slices.Compact(slices.Sorted(slices.Values(req.GetTopics())))
+	switch {
+	case req.GetTopic() != "" || req.GetLiteParent() != "" || req.QueueId != nil || req.GetStoredBefore() != 0:
+		return nil, errdefs.Invalid("topics", "is set together with topic, lite_parent, queue_id or stored_before").
+			WithRemedy("set only one of them")
+	case len(topics) > defaultPage || topics[0] == "":
+		return nil, errdefs.Invalid("topics", "must have at most %d names, and no empty one", defaultPage)
+	}
+	first, _ := slices.BinarySearch(topics, after.Topic)
+	for _, topic := range topics[first:] {
+		some, err := s.listVisible(who, topic, after, req.GetBelowOffset(), limit-len(queues))
+		if queues = append(queues, some...); err != nil || len(queues) == limit {
+			return queues, err
+		}
+	}
+	return queues, nil
 }
 
 // listOneQueue returns a queue if it exists.

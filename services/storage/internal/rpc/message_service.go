@@ -246,7 +246,12 @@ func (s *MessageServer) GetByOffset(
 	if len(r.Bytes) > s.maxReply-replyRoom {
 		return nil, store.ErrTooLargeForReply.With("size", len(r.Bytes)).With("limit", s.maxReply-replyRoom)
 	}
-	resp := &storagev1.GetByOffsetResponse{Message: storedOf([]store.Record{r})[0]}
+	resp := &storagev1.GetByOffsetResponse{}
+	if req.GetRaw() {
+		resp.Record = r.Bytes
+	} else {
+		resp.Message = storedOf([]store.Record{r})[0]
+	}
 	if req.GetWithDeliveryState() {
 		fate, err := s.Delivery.FateOf(ctx, &r.View)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -25,11 +26,15 @@ func (s *MessageServer) watch(
 ) error {
 	pages := queuePages{who: who}
 	send := func(all []store.QueueInfo, expiries int64) error {
-		return pages.send(all, func(changes []store.QueueInfo, more bool) error {
+		err := pages.send(all, func(changes []store.QueueInfo, more bool) error {
 			return answer(&storagev1.WatchQueuesResponse{
 				Queues: queuesOf(changes), More: more, Epoch: s.Epoch(), LiteExpiries: expiries,
 			})
 		})
+		if pause := req.GetPause().AsDuration(); err == nil && pause > 0 {
+			backoff.Sleep(ctx, pause)
+		}
+		return err
 	}
 	if req.GetWithLite() {
 		return s.store.WatchWithLite(ctx, send)
