@@ -79,9 +79,13 @@ func nameAfter(last string, now time.Time) string {
 
 func (d folder) path(name string) string { return filepath.Join(d.root, dirName, name) }
 
-// withFile calls use with the open file. No file stays open, so that a reader notices one that was removed.
+func (d folder) open(name string, flag int) (vfs.File, error) {
+	return d.fsys.OpenFile(d.path(name), flag|vfs.Brief, vfs.FileMode)
+}
+
+// withFile calls use with the open file. No file stays open, so that its removal is noticed.
 func (d folder) withFile(name string, flag int, use func(vfs.File) error) error {
-	f, err := d.fsys.OpenFile(d.path(name), flag|vfs.Brief, vfs.FileMode)
+	f, err := d.open(name, flag)
 	if err != nil {
 		return err
 	}

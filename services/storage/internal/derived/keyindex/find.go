@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
@@ -46,7 +45,7 @@ func (x *Index) Find(ctx context.Context, q Query, yield func(offset int64) bool
 	s := search{Query: q, hash: hashOf([]byte(q.Topic), []byte(q.Key)), yield: yield}
 	x.mu.RLock()
 	s.folder = x.folder
-	files := slices.Clone(x.files)
+	files, kept := slices.Clone(x.files), x.kept
 	unwritten, head := x.inTail(s.hash)
 	x.mu.RUnlock()
 	for _, e := range unwritten {
@@ -54,7 +53,7 @@ func (x *Index) Find(ctx context.Context, q Query, yield func(offset int64) bool
 	}
 	for _, f := range slices.Backward(files) {
 		if head != 0 && !s.done && f.BeginOffset < s.Before {
-			err := s.withFile(f.Name, os.O_RDONLY, func(h vfs.File) error { return s.follow(ctx, h, f, head) })
+			err := kept.read(s.folder, f.Name, func(h vfs.File) error { return s.follow(ctx, h, f, head) })
 			switch gone := errors.Is(err, fs.ErrNotExist); {
 			case gone && !x.has(f.Name): // dropped meanwhile, as all before it
 				return nil

@@ -46,20 +46,22 @@ type Index struct {
 	files []file // oldest first; empty while the table is loaded
 	table table  // the hash slots of the newest file
 	tail  []byte // its last entries, which are not written yet
+	// kept is replaced with the list of files, as a new file may get the name of a removed one.
+	kept *keptFile
 }
 
 // New makes an Index. Nothing is read or allocated before Resume.
 func New(fsys vfs.FS, root string, o Options) *Index {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "keyindex")
-	return &Index{o: o, budget: verifyAtStart, folder: newFolder(fsys, root)}
+	return &Index{o: o, budget: verifyAtStart, folder: newFolder(fsys, root), kept: new(keptFile)}
 }
 
 // publish makes Find use another list of files.
 func (x *Index) publish(l Layout, files []file) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.layout, x.files, x.tail = l, files, x.tail[:0]
+	x.layout, x.files, x.tail, x.kept = l, files, x.tail[:0], new(keptFile)
 }
 
 // Resume implements derived.Index.
