@@ -80,6 +80,8 @@ type CheckOptions struct {
 	Offset  bool // the record's own PHYSICALOFFSET must be its place
 	FileEnd bool // the window ends where the file ends: a blank record must fill it exactly
 	OnePass bool // with CRC: a right `__CRC32#` is enough, as it covers the body and its checksum
+	// SkipBody, with CRC, does not read the body of a record that has a `__CRC32#` property and is intact around its body.
+	SkipBody bool
 }
 
 // Check judges the record that window begins with; at is the log offset of window[0]. window is the rest of the file, or
@@ -145,6 +147,9 @@ func (v *View) judge(rec []byte, at int64, o CheckOptions) *CorruptError {
 		return nil
 	}
 	sealed := endsInCRC(v.Properties)
+	if sealed && o.SkipBody && v.isIntactAroundBody(rec) {
+		return nil
+	}
 	if sealed && o.OnePass && recordCRC(rec) == storedCRC(rec) {
 		return nil
 	}

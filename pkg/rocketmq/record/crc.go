@@ -28,7 +28,7 @@ func recordCRC(rec []byte) uint32 { return ieeecrc.Sum(rec[:len(rec)-CRCSize]) &
 // there is one. Of a long record the body is read once: crc(ab) = crc(a) shifted by b's length xor crc(b).
 func (v *View) sums(rec []byte, sealed bool) (body, record uint32) {
 	body = ieeecrc.Sum(v.Body)
-	switch at := len(rec) - len(v.Properties) - 2 - len(v.Topic) - 1 - v.topicExtra(); { // of the body's end
+	switch at := v.bodyEnd(rec); {
 	case !sealed:
 	case len(v.Body) <= directCRC:
 		record = recordCRC(rec)
@@ -37,6 +37,20 @@ func (v *View) sums(rec []byte, sealed bool) (body, record uint32) {
 		record = ieeecrc.Update(record, rec[at:len(rec)-CRCSize]) & crcMask
 	}
 	return body & crcMask, record
+}
+
+// isIntactAroundBody verifies the `__CRC32#` property with the body's stored checksum in place of the body. That checksum
+// lacks its highest bit, so both values of the bit are tried.
+func (v *View) isIntactAroundBody(rec []byte) bool {
+	bodyEnd := v.bodyEnd(rec)
+	throughBody := shiftCRC(ieeecrc.Sum(rec[:bodyEnd-len(v.Body)]), len(v.Body)) ^ v.BodyCRC
+	rest, stored := rec[bodyEnd:len(rec)-CRCSize], storedCRC(rec)
+	sum := ieeecrc.Update(throughBody, rest)
+	return sum&crcMask == stored || (sum^shiftCRC(^uint32(crcMask), len(rest)))&crcMask == stored
+}
+
+func (v *View) bodyEnd(rec []byte) int {
+	return len(rec) - len(v.Properties) - 2 - len(v.Topic) - 1 - v.topicExtra()
 }
 
 // reserveCRC writes the property over the record's last bytes. Where Stamp will correct the checksum instead of computing

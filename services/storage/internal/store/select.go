@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
@@ -80,8 +81,10 @@ func (s *Store) rejects(q *queue.Queue, g *Get, p selectedUnit) bool {
 		return false
 	}
 	defer release()
-	r := Record{Offset: p.LogOffset, Bytes: b}
-	return len(b) == int(p.Size) && r.check(len(b)) == nil && isRecordOf(&r.View, q, p) && !g.Select(r.View.Properties)
+	var v record.View
+	checks := record.CheckOptions{CRC: true, Offset: true, SkipBody: true} // The body has no bearing on the verdict.
+	_, kind, err := record.CheckView(b, p.LogOffset, checks, &v)
+	return err == nil && kind == record.Record && isRecordOf(&v, q, p) && !g.Select(v.Properties)
 }
 
 func (g *Get) lacksMemoryFor(size int) bool { return g.ReservedBytes > 0 && size > g.ReservedBytes }
