@@ -92,7 +92,7 @@ func (c *Conn) sendTransactionCheck(from *route.Broker, check *client.Check) boo
 		"tranStateTableOffset": wire.Itoa(half.GetQueueOffset()), "commitLogOffset": wire.Itoa(half.GetOffset()),
 		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.StoreHost, half.GetOffset()),
 		"topic": half.GetMessage().GetTopic(), "bname": b.Name,
-	}, e.EncodeMessages(half))
+	}, e.EncodeRecords(wire.RecordOf(half)))
 }
 
 // producerQueryTimeout is how long other proxies have to list their producers. Their number is not known.

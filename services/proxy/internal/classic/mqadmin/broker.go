@@ -88,7 +88,7 @@ func addCommitLogStats(ctx context.Context, b *broker, table map[string]string) 
 	}
 	first, err := b.MessageAtOffset(ctx, watermarks.GetFirstOffset())
 	if err == nil { // An empty log has no first message.
-		table["earliestMessageTimeStamp"] = itoa(first.GetStoreTimestamp())
+		table["earliestMessageTimeStamp"] = itoa(first.StoreTimestamp)
 	}
 	return nil
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/wire"
-	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -84,8 +83,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 			return answer{}, err
 		}
 		for _, m := range found {
-			described := core.Described(wire.RealTopic(m), m.GetMessage())
-			if err := r.AuthorizeMessage(requests.SubOrGet, described, m.GetOffset()); err != nil {
+			if err := r.AuthorizeMessage(requests.SubOrGet, wire.Described(m), m.PhysicalOffset); err != nil {
 				return answer{}, err
 			}
 		}
@@ -101,7 +99,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 }
 
 // find returns the matching messages of one broker group, the newest first.
-func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
+func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*record.View, error) {
 	_, data, err := b.QueueData(ctx, q.topic, brokers.AnyQueuesFit)
 	if errors.Is(err, route.ErrNoTopic) || q.endTime < q.beginTime || q.bytesLeft <= 0 {
 		return nil, nil
@@ -125,21 +123,21 @@ func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*clie
 type newestMessages struct {
 	*messageQuery
 	reserveMemory func(size int) error
-	reservedBytes int                     // bytes of the records for which memory is reserved
-	messages      []*client.StoredMessage // the newest first
-	overflowed    bool                    // a message has not fitted, so no older one is wanted
+	reservedBytes int            // bytes of the records for which memory is reserved
+	messages      []*record.View // the newest first
+	overflowed    bool           // a message has not fitted, so no older one is wanted
 }
 
-func (n *newestMessages) add(found []*client.StoredMessage) error {
+func (n *newestMessages) add(found []*record.View) error {
 	n.messages = append(n.messages, found...)
-	slices.SortFunc(n.messages, func(a, b *client.StoredMessage) int { return cmp.Compare(b.GetOffset(), a.GetOffset()) })
+	slices.SortFunc(n.messages, func(a, b *record.View) int { return cmp.Compare(b.PhysicalOffset, a.PhysicalOffset) })
 	size := 0
 	for i, m := range n.messages {
-		if i == n.maxPerBroker || i > 0 && size+int(m.GetSize()) > n.bytesLeft {
+		if i == n.maxPerBroker || i > 0 && size+int(m.Size) > n.bytesLeft {
 			n.messages, n.overflowed = slices.Delete(n.messages, i, len(n.messages)), true
 			break
 		}
-		size += int(m.GetSize())
+		size += int(m.Size)
 	}
 	more := max(size-n.reservedBytes, 0)
 	n.reservedBytes += more
@@ -152,13 +150,12 @@ func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 	req := &storagev1.GetByKeyRequest{
 		Topic: n.topic, Key: n.key, Unique: n.indexType == indexOfIDs,
 		FromTimestamp: n.beginTime, ToTimestamp: n.endTime,
-		MaxMessages: int32(n.maxPerBroker), MaxBytes: int32(min(n.bytesLeft, pageBytes)),
+		MaxMessages: int32(n.maxPerBroker), MaxBytes: int32(min(n.bytesLeft, pageBytes)), Raw: true,
 	}
 	for {
 		resp, err := brokers.LookUp(ctx, b, storagev1.MessageServiceClient.GetByKey, req)
-		if err == nil {
-			err = n.add(resp.GetMessages())
-		}
+		found, undecodable := wire.RecordsOf(resp.GetRecords(), resp.GetMessages())
+		err = cmp.Or(err, undecodable, n.add(found))
 		if req.BeforeOffset = resp.GetNextBeforeOffset(); err != nil || req.GetBeforeOffset() == 0 || n.full() {
 			return err
 		}
@@ -194,18 +191,21 @@ func (n *newestMessages) scanRangeForTag(
 			Topic: q.topic, QueueId: q.id, QueueOffset: start, TagFilter: tags,
 			MaxMessages: int32(min(end-start, maxMessages)), MaxBytes: pageBytes,
 		})
-		found := slices.DeleteFunc(resp.GetMessages(), func(m *client.StoredMessage) bool {
-			return m.GetQueueOffset() >= end || m.GetMessage().GetProperties()[record.PropertyTags] != n.key
-		})
+		var found []*record.View
+		for _, m := range resp.GetMessages() {
+			if m.GetQueueOffset() < end && m.GetMessage().GetProperties()[record.PropertyTags] == n.key {
+				found = append(found, wire.RecordOf(m))
+			}
+		}
 		if len(found) > 0 {
-			oldest = min(oldest, found[0].GetOffset())
+			oldest = min(oldest, found[0].PhysicalOffset)
 		}
 		if err = cmp.Or(err, n.add(found)); err != nil || resp.GetNextQueueOffset() <= start {
 			return true, err
 		}
 		start = resp.GetNextQueueOffset()
 	}
-	return n.full() && oldest <= n.messages[len(n.messages)-1].GetOffset(), nil
+	return n.full() && oldest <= n.messages[len(n.messages)-1].PhysicalOffset, nil
 }
 
 // logOffsetOfMessageID reads a field with an offset message id.
@@ -219,13 +219,13 @@ func logOffsetOfMessageID(r *request, name string) int64 {
 }
 
 // recordAtOffset returns the record at the offset of a message id. At a shared port, each broker group is asked for it.
-func (h *Handlers) recordAtOffset(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
+func (h *Handlers) recordAtOffset(ctx context.Context, r *request, offset int64) (at *broker, encoded []byte, _ error) {
 	brokers, topic := r.TargetBrokers(), r.Fields["topic"]
 	if r.Err != nil {
 		return nil, nil, r.Err
 	}
 	var denial error // counts only if no other broker group has the message.
-	found, errs := route.AskAll(brokers, func(b *broker) (*client.StoredMessage, error) {
+	found, errs := route.AskAll(brokers, func(b *broker) (*record.View, error) {
 		return r.AuthorizedMessageAt(ctx, b, offset, requests.SubOrGet)
 	})
 	for i, b := range brokers {
@@ -241,13 +241,13 @@ func (h *Handlers) recordAtOffset(ctx context.Context, r *request, offset int64)
 			r.Broker() // This records the error that the request must name its broker group.
 			return nil, nil, r.Err
 		default:
-			at, record = b, r.EncodeRecords(b, m)
+			at, encoded = b, r.EncodeRecords(b, m)
 		}
 	}
 	if at == nil {
 		return nil, nil, cmp.Or[error](denial, errdefs.Invalid("offset", "no such message starts at %d", offset))
 	}
-	return at, record, nil
+	return at, encoded, nil
 }
 
 // awaitReceiveQuota waits for the account's quota as a storage does, and returns how many bytes a lookup should take.
@@ -276,13 +276,13 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	if err != nil {
 		return answer{}, err
 	}
-	m, topic := stored.GetMessage(), wire.RealTopic(stored)
-	if m.GetTopic() != rocketmq.TopicTransactionCheckMax {
+	topic := wire.RealTopic(stored)
+	if string(stored.Topic) != rocketmq.TopicTransactionCheckMax {
 		return answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
 			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
 	}
 	r.AuditedResources = append(r.AuditedResources, rights.Topic(topic).String())
-	props := maps.Clone(m.GetProperties())
+	props := wire.PropertiesForCopy(stored)
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
@@ -291,8 +291,8 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 		return answer{}, err
 	}
 	half := sendgroup.MessageFromProto(&client.Message{
-		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & wire.BodyFlags,
-		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
+		Topic: topic, Body: stored.Body, Properties: props, Flag: stored.Flag, SysFlag: stored.SysFlag & wire.BodyFlags,
+		BornTimestamp: stored.BornTimestamp, BornHost: stored.BornHost.String(),
 	})
 	put := produce.Put{Messages: []produce.Message{half}, QueueID: int32(queueID) % max(data.WriteQueues, 1)}
 	results, err := b.StoreBatch(ctx, &route.Batch{Put: put}, false)

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
@@ -135,8 +135,8 @@ func (r *Request) BrokerAddress(b *brokers.Broker) string { return b.Address(r.C
 // LocalPort returns the port to which the request's client has connected.
 func (r *Request) LocalPort() uint16 { return r.Conn.LocalAddr.Port() }
 
-// EncodeRecords returns stored messages as records for the request's client.
-func (r *Request) EncodeRecords(b *brokers.Broker, messages ...*client.StoredMessage) []byte {
+// EncodeRecords returns stored records as the request's client gets them.
+func (r *Request) EncodeRecords(b *brokers.Broker, records ...*record.View) []byte {
 	e := r.Conn.NewRecordEncoder(b)
-	return e.EncodeMessages(messages...)
+	return e.EncodeRecords(records...)
 }

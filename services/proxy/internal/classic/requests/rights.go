@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
@@ -181,7 +181,7 @@ func (r *Request) Audit(err error) { r.Caller.AuditCall(strings.Join(r.AuditedRe
 // the rights on it. For a delayed or a half message, the topic to which it was sent is checked.
 func (r *Request) AuthorizedMessageAt(
 	ctx context.Context, b *brokers.Broker, offset int64, anyOf rights.Action,
-) (*client.StoredMessage, error) {
+) (*record.View, error) {
 	stored, err := b.MessageAtOffset(ctx, offset)
 	if err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func (r *Request) AuthorizedMessageAt(
 		return nil, err
 	}
 	if anyOf&rights.Sub != 0 {
-		if err := r.AuthorizeMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
+		if err := r.AuthorizeMessage(anyOf, wire.Described(stored), offset); err != nil {
 			return nil, err
 		}
 	}

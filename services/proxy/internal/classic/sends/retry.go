@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -208,9 +209,7 @@ func (c *Conn) SendBack(ctx context.Context, r *requests.Request) (wire.Answer, 
 	if err != nil {
 		return wire.Answer{}, err
 	}
-	m, attempts := stored.GetMessage(), int64(min(max(stored.GetReconsumeTimes(), 0), 1<<30))
-	props := map[string]string{}
-	maps.Copy(props, m.GetProperties())
+	props, attempts := wire.PropertiesForCopy(stored), int64(min(max(stored.ReconsumeTimes, 0), 1<<30))
 	id := record.OffsetMessageID(b.StoreHost(c.LocalAddr), offset)
 	if !idMatchesMessage(r.Fields["originMsgId"], stored) { // a later master has put another message there
 		return wire.Answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
@@ -227,16 +226,14 @@ func (c *Conn) SendBack(ctx context.Context, r *requests.Request) (wire.Answer, 
 		return wire.Answer{}, err
 	}
 	_, err = c.storeRetry(ctx, b, new(route.Batch), group, &client.Message{
-		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & wire.BodyFlags,
-		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
+		Body: stored.Body, Properties: props, Flag: stored.Flag, SysFlag: stored.SysFlag & wire.BodyFlags,
+		BornTimestamp: stored.BornTimestamp, BornHost: stored.BornHost.String(), ReconsumeTimes: int32(attempts + 1),
 	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)
 	return wire.Answer{}, err
 }
 
 // idMatchesMessage reports whether an id can name a message: it is empty, the message's own, or made of its offset.
-func idMatchesMessage(id string, m *client.StoredMessage) bool {
-	const offsetDigits = 16
-	byOffset := m.GetOffsetMessageId()
-	return id == "" || id == m.GetMessage().GetProperties()[record.PropertyUniqueKey] ||
-		strings.HasSuffix(id, byOffset[max(0, len(byOffset)-offsetDigits):])
+func idMatchesMessage(id string, m *record.View) bool {
+	return id == "" || id == wire.PropertyOf(m, record.PropertyUniqueKey) ||
+		strings.HasSuffix(id, fmt.Sprintf("%016X", m.PhysicalOffset))
 }

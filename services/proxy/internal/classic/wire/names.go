@@ -3,9 +3,9 @@ package wire
 import (
 	"strings"
 
-	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const (
@@ -55,10 +55,9 @@ func IsProducerGroup(group string) bool {
 }
 
 // RealTopic returns the topic to which a message was sent, also while the message waits in an internal topic.
-func RealTopic(stored *client.StoredMessage) string {
-	m := stored.GetMessage()
-	if rocketmq.IsInternalTopic(m.GetTopic()) {
-		return m.GetProperties()["REAL_TOPIC"]
+func RealTopic(v *record.View) string {
+	if rocketmq.IsInternalTopic(string(v.Topic)) {
+		return PropertyOf(v, "REAL_TOPIC")
 	}
-	return m.GetTopic()
+	return string(v.Topic)
 }
