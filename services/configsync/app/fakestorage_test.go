@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 
@@ -180,7 +181,8 @@ func (f *fakeStorage) ListQueues(_ context.Context, req *storagev1.ListQueuesReq
 				_, _ = fmt.Sscan(name[i+1:], &queue)
 			}
 		}
-		if req.GetTopic() != "" && req.GetTopic() != topic {
+		if req.GetTopic() != "" && req.GetTopic() != topic ||
+			len(req.GetTopics()) > 0 && !slices.Contains(req.GetTopics(), topic) {
 			continue
 		}
 		q := &storagev1.Queue{Topic: topic, QueueId: queue, MinQueueOffset: e.min, MaxQueueOffset: e.max}

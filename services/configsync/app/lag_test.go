@@ -291,3 +291,22 @@ func TestLagMetric(t *testing.T) {
 		t.Errorf("%d series: %q", len(got), got)
 	}
 }
+
+func TestTheLagInManyTopicsTakesOneListOfQueues(t *testing.T) {
+	t.Parallel()
+	m, st := led(t)
+	const topics = 12
+	for i := range topics {
+		m.commit(fmt.Sprint("empty", i), groupA, 0)
+	}
+	lists := func() int {
+		st.mu.Lock()
+		defer st.mu.Unlock()
+		return st.lists
+	}
+	before := lists()
+	rows := m.lags(&configsyncv1.ListLagRequest{Group: groupA})
+	if calls := lists() - before; len(rows) != topics || calls > 2 { // A task of the node may make a call too.
+		t.Errorf("%d rows took %d calls", len(rows), calls)
+	}
+}

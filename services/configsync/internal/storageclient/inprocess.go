@@ -49,8 +49,9 @@ func (q *Client) listQueues(
 }
 
 // watchQueues passes on the answers of WatchQueues until that fails. No call of arrived outlives it.
-func (q *Client) watchQueues(ctx context.Context, arrived func(*storagev1.WatchQueuesResponse)) error {
-	req := &storagev1.WatchQueuesRequest{WithLite: true}
+func (q *Client) watchQueues(
+	ctx context.Context, req *storagev1.WatchQueuesRequest, arrived func(*storagev1.WatchQueuesResponse),
+) error {
 	if local := q.inProcessStorage(); local != nil {
 		turn := make(chan struct{}, 1) // Each answer holds it, and the end of the watch takes it for good.
 		defer func() { turn <- struct{}{} }()

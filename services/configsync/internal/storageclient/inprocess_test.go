@@ -48,7 +48,7 @@ func TestNoAnswerOutlivesAWatchInTheProcess(t *testing.T) {
 		q := &Client{FindInProcess: func() inprocess.QueueReader { return local }}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		err := q.WatchBounds(ctx, 1, func(BoundsByTopic, bool) {
+		err := q.WatchBounds(ctx, 1, 0, func(BoundsByTopic, bool) {
 			<-time.After(time.Minute)
 			handled++
 		})

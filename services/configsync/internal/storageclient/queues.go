@@ -222,6 +222,11 @@ func (q *Client) ListBounds(ctx context.Context, topic string, below int64) (Bou
 	return q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
 }
 
+// ListBoundsOfTopics is ListBounds for up to 1,000 topics. The answer may have further topics.
+func (q *Client) ListBoundsOfTopics(ctx context.Context, topics []string) (BoundsByTopic, error) {
+	return q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{Topics: topics})
+}
+
 // ListQueueBounds is ListBounds for one queue of a topic.
 func (q *Client) ListQueueBounds(ctx context.Context, topic string, id int32, below int64) (BoundsByTopic, error) {
 	return q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, QueueId: &id, BelowOffset: below})

@@ -3,6 +3,7 @@ package storageclient
 import (
 	"context"
 	"maps"
+	"slices"
 )
 
 // manyTopics is the number of topics after which all queues are listed in one call.
@@ -25,6 +26,25 @@ func NewBoundsCache(queues BoundsLister) *BoundsCache {
 	return &BoundsCache{lister: queues, cached: BoundsByTopic{}}
 }
 
+// Load fills the cache for some topics with one call of list.
+func (e *BoundsCache) Load(
+	ctx context.Context, topics []string, list func(context.Context, []string) (BoundsByTopic, error),
+) error {
+	missing := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return e.cached[topic] != nil })
+	if len(missing) == 0 || e.hasAllTopics {
+		return nil
+	}
+	some, err := list(ctx, missing)
+	if err != nil {
+		return err
+	}
+	for _, topic := range missing {
+		e.cached[topic] = map[int32]Bounds{}
+	}
+	maps.Copy(e.cached, some)
+	return nil
+}
+
 // ForTopic returns the bounds of a topic's queues, nil where no storage knows them.
 func (e *BoundsCache) ForTopic(ctx context.Context, topic string) (map[int32]Bounds, error) {
 	if e.lister == nil {
@@ -32,7 +52,7 @@ func (e *BoundsCache) ForTopic(ctx context.Context, topic string) (map[int32]Bou
 	}
 	if e.cached[topic] == nil && !e.hasAllTopics {
 		ask := topic
-		if e.hasAllTopics = len(e.cached) == manyTopics; e.hasAllTopics {
+		if e.hasAllTopics = len(e.cached) >= manyTopics; e.hasAllTopics {
 			ask = ""
 		}
 		some, err := e.lister.ListBounds(ctx, ask, 0)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -16,9 +18,13 @@ import (
 
 // WatchBounds calls changed with the bounds of all queues, also of lite topics, and then with those that change, until
 // the stream ends. With more, the next call continues the list. It leaves out what the storage shows after an epoch:
-// this node learns of the next one a moment late, and the next coordinator would hand out those messages again.
-func (q *Client) WatchBounds(ctx context.Context, epoch int64, changed func(ends BoundsByTopic, more bool)) error {
-	err := q.watchQueues(ctx, func(resp *storagev1.WatchQueuesResponse) {
+// this node learns of the next one a moment late, and the next coordinator would hand out those messages again. The
+// storage pauses after each list, and collects the changes meanwhile.
+func (q *Client) WatchBounds(
+	ctx context.Context, epoch int64, pause time.Duration, changed func(ends BoundsByTopic, more bool),
+) error {
+	req := &storagev1.WatchQueuesRequest{WithLite: true, Pause: durationpb.New(pause)}
+	err := q.watchQueues(ctx, req, func(resp *storagev1.WatchQueuesResponse) {
 		if resp.GetEpoch() <= epoch {
 			ends := BoundsByTopic{}
 			ends.add(resp.GetQueues())

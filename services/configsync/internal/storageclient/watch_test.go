@@ -38,7 +38,7 @@ func (g *growing) Recv() (*storagev1.WatchQueuesResponse, error) {
 func TestWatchLeavesOutLaterEpochs(t *testing.T) {
 	var got []int64
 	q := &Client{messageClient: &growing{epochs: []int64{0, 3, 5}}}
-	err := q.WatchBounds(t.Context(), 3, func(ends BoundsByTopic, _ bool) { got = append(got, ends.Max("T", 0)) })
+	err := q.WatchBounds(t.Context(), 3, 0, func(ends BoundsByTopic, _ bool) { got = append(got, ends.Max("T", 0)) })
 	if !errors.Is(err, io.EOF) || !slices.Equal(got, []int64{1, 2}) {
 		t.Errorf("ends %v, %v", got, err)
 	}

@@ -99,9 +99,10 @@ type rig struct {
 	unknown   bool   // where the archive begins is not known
 	refused   []byte // the bodies that Put fails on
 
-	putting  sync.Mutex // put is for one goroutine at a time
-	watching sync.Mutex
-	watcher  func(storageclient.BoundsByTopic, bool)
+	putting     sync.Mutex // put is for one goroutine at a time
+	watching    sync.Mutex
+	watcher     func(storageclient.BoundsByTopic, bool)
+	watchPauses []time.Duration // one for each stream that was opened
 
 	standbyAway bool
 
@@ -374,9 +375,12 @@ func (r *rig) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 	return nil
 }
 
-func (r *rig) WatchBounds(ctx context.Context, _ int64, changed func(storageclient.BoundsByTopic, bool)) error {
+// WatchBounds reports each change at once, whatever the pause.
+func (r *rig) WatchBounds(
+	ctx context.Context, _ int64, pause time.Duration, changed func(storageclient.BoundsByTopic, bool),
+) error {
 	r.watching.Lock()
-	r.watcher = changed
+	r.watcher, r.watchPauses = changed, append(r.watchPauses, pause)
 	changed(r.ends(math.MaxInt64), false)
 	r.watching.Unlock()
 	<-ctx.Done()

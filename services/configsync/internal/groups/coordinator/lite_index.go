@@ -22,6 +22,12 @@ type liteShared struct {
 	parents map[string]*liteParent
 }
 
+func (x *liteShared) hasParents() bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return len(x.parents) > 0
+}
+
 // minShrinkPeak is the least number of lite topics whose removal is worth a new base snapshot.
 const minShrinkPeak = 256
 

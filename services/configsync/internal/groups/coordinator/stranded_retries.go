@@ -118,7 +118,7 @@ func (ld *leader) retriesOfSharingMembers(name string, topics []string) (all []s
 			if namesake != nil && len(ld.opts.Tables.Offsets(stored, name)) == 0 {
 				continue
 			}
-			ld.endsWatch.startRequested.Fire()
+			ld.endsWatch.need()
 			all = append(all, ld.unreadRetries(name, stored, topic, func(origin string) string {
 				if origin != topic {
 					return ""

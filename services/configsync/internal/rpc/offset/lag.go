@@ -3,6 +3,7 @@ package offset
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -42,18 +43,12 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	bytes := 0
 	rows := s.newLagRowBuilder(req)
 	rows.chooseGroups(int(req.GetMaxIdleGroups()))
-	added := rows.keysWithoutOffsets(req.GetGroup())
-	for at, queues := range s.offsetsWithRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
-		topic, group, _ := entry.SplitOffsetKey(at)
-		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
-			break
+	for listed, err := range rows.withLoadedBounds(ctx, s.listedOffsets(who, req, rows, key), min(limit, maxLoadedTopics)) {
+		if err != nil {
+			return nil, err
 		}
-		if !asksForGroup(req, group) || !rows.isChosen(group) ||
-			req.GetLiteTopic() != "" && topic != req.GetTopicPrefix() ||
-			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
-			continue
-		}
-		lags, err := rows.build(ctx, topic, group, queues)
+		at, group := listed.key, listed.group
+		lags, err := rows.build(ctx, listed.topic, group, listed.offsets)
 		if err != nil {
 			return nil, err
 		}
@@ -71,6 +66,69 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		}
 	}
 	return resp, nil
+}
+
+// topicOffsets are the offsets of a group in a topic, with their key in the table.
+type topicOffsets struct {
+	key, topic, group string
+	offsets           *entry.Offsets
+}
+
+// listedOffsets returns the offsets that a request asks for and its caller may see, from a key on.
+func (s *Service) listedOffsets(
+	who *authz.Caller, req *configsyncv1.ListLagRequest, rows *lagRowBuilder, from string,
+) iter.Seq[topicOffsets] {
+	added := rows.keysWithoutOffsets(req.GetGroup())
+	return func(yield func(topicOffsets) bool) {
+		for key, offsets := range s.offsetsWithRetryTopics(max(from, firstLagKey(req)), req.GetGroup(), added) {
+			topic, group, _ := entry.SplitOffsetKey(key)
+			if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
+				return
+			}
+			isListed := asksForGroup(req, group) && rows.isChosen(group) &&
+				(req.GetLiteTopic() == "" || topic == req.GetTopicPrefix()) &&
+				who.May(authz.See, rights.Group(group)) && who.SeesIn(group, topic)
+			if isListed && !yield(topicOffsets{key, topic, group, offsets}) {
+				return
+			}
+		}
+	}
+}
+
+// maxLoadedTopics bounds the topics whose queues a list of lag fetches in one call.
+const maxLoadedTopics = 512
+
+// withLoadedBounds passes offsets on in batches, after one call to the storage for the queues of each batch.
+func (r *lagRowBuilder) withLoadedBounds(
+	ctx context.Context, all iter.Seq[topicOffsets], batchSize int,
+) iter.Seq2[topicOffsets, error] {
+	return func(yield func(topicOffsets, error) bool) {
+		var batch []topicOffsets
+		flush := func() bool {
+			err := r.loadBounds(ctx, batch)
+			isStopped := slices.ContainsFunc(batch, func(o topicOffsets) bool { return !yield(o, err) })
+			batch = batch[:0]
+			return !isStopped
+		}
+		for o := range all {
+			if batch = append(batch, o); len(batch) == batchSize && !flush() {
+				return
+			}
+		}
+		flush()
+	}
+}
+
+func (r *lagRowBuilder) loadBounds(ctx context.Context, batch []topicOffsets) error {
+	if r.service.queues == nil || r.liteRows.onlyLiteTopic != "" {
+		return nil
+	}
+	var topics []string
+	for _, o := range batch {
+		r.waitingRetries.retriesOf(ctx, o.topic, o.group) // They must be counted before the ends are read.
+		topics = append(topics, o.topic)
+	}
+	return r.boundsCache.Load(ctx, slices.Compact(topics), r.service.queues.ListBoundsOfTopics)
 }
 
 func asksForGroup(req *configsyncv1.ListLagRequest, group string) bool {

@@ -99,6 +99,10 @@ func (*liteWorld) ListBounds(context.Context, string, int64) (storageclient.Boun
 	return nil, nil
 }
 
+func (*liteWorld) ListBoundsOfTopics(context.Context, []string) (storageclient.BoundsByTopic, error) {
+	return nil, nil
+}
+
 // StoreTimes says that each message which needs a read was stored at 5 ms.
 func (w *liteWorld) StoreTimes(_ context.Context, positions []storageclient.QueuePosition) ([]int64, error) {
 	w.heads += len(positions)

@@ -62,6 +62,7 @@ type StorageQueues interface {
 	RecentQueueBounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
 	LogState(ctx context.Context) (storageclient.LogState, error)
 	ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
+	ListBoundsOfTopics(ctx context.Context, topics []string) (storageclient.BoundsByTopic, error)
 	LiteTopics(ctx context.Context, parent, name string) (map[string]storageclient.LiteTopic, error)
 	OffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	StoreTimes(ctx context.Context, positions []storageclient.QueuePosition) ([]int64, error)
