@@ -75,6 +75,8 @@ type Options struct {
 	// Conns are connections that the client shares with other clients; nil: it makes its own. Their owner chooses their
 	// settings and closes them, so closing the client does not end calls under way.
 	Conns *grpcx.Conns
+	// InProcess returns the node with an address if that serves in the caller's process, and else nil; may be nil.
+	InProcess func(addr string) InProcess
 }
 
 // Client speaks to the config sync nodes of one broker. All methods may be called concurrently.
@@ -99,7 +101,7 @@ func Dial(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := newSet(o.Addresses, dialer, o.Network, o.Roster)
+	all, err := newSet(&o, dialer)
 	if err != nil {
 		return nil, err
 	}

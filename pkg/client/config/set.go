@@ -11,9 +11,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
-	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // set is the nodes, and the master as far as it is known.
@@ -32,13 +30,13 @@ type node struct {
 	ungated grpc.ClientConnInterface // for what the nodes of all broker groups serve alike
 }
 
-func newSet(addresses []string, dialer *grpcx.Dialer, via *network.Network, r *roster.Roster) (s set, err error) {
-	s.Set, err = nodes.New(addresses, dialer, nodes.Kind[*node, *configsyncv1.StatusResponse]{
+func newSet(o *Options, dialer *grpcx.Dialer) (s set, err error) {
+	s.Set, err = nodes.New(o.Addresses, dialer, nodes.Kind[*node, *configsyncv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
-		Report: nodes.ConfigSyncReport, Roster: r, Network: via,
+		Report: nodes.ConfigSyncReport, Roster: o.Roster, Network: o.Network,
 		New: func(addr string, conn *grpc.ClientConn) *node {
 			admin := configsyncv1.NewConfigAdminServiceClient(conn)
-			return &node{addr: addr, conn: s.Gate(addr, conn), admin: admin, ungated: conn}
+			return &node{addr: addr, conn: s.Gate(addr, inProcessConn{conn, addr, o.InProcess}), admin: admin, ungated: conn}
 		},
 		Status: func(ctx context.Context, n *node) (*configsyncv1.StatusResponse, error) {
 			return n.admin.Status(ctx, &configsyncv1.StatusRequest{OnlyRole: true})

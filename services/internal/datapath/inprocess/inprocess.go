@@ -5,6 +5,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/services/internal/datapath/consume"
@@ -25,8 +26,14 @@ func RegisterStorage(n *network.Network, addr string, s Storage) (withdraw func(
 	return register(n, addr, s)
 }
 
-// RegisterCoordinator is RegisterStorage for the coordinator of a config sync node.
-func RegisterCoordinator(n *network.Network, addr string, c coordinator.InProcessSkipper) (withdraw func()) {
+// ConfigSync is what a config sync node offers to the proxy of its process.
+type ConfigSync struct {
+	coordinator.InProcessSkipper
+	config.InProcess
+}
+
+// RegisterConfigSync is RegisterStorage for a config sync node.
+func RegisterConfigSync(n *network.Network, addr string, c ConfigSync) (withdraw func()) {
 	return register(n, addr, c)
 }
 
@@ -45,6 +52,14 @@ func storageAt(n *network.Network, addr string) Storage {
 func CoordinatorFinder(n *network.Network) func(addr string) coordinator.InProcess {
 	return func(addr string) coordinator.InProcess {
 		c, _ := n.Nodes().At(addr).(coordinator.InProcess)
+		return c
+	}
+}
+
+// ConfigSyncFinder returns the function that finds the config sync nodes of a process, for config.Options.InProcess.
+func ConfigSyncFinder(n *network.Network) func(addr string) config.InProcess {
+	return func(addr string) config.InProcess {
+		c, _ := n.Nodes().At(addr).(config.InProcess)
 		return c
 	}
 }

@@ -214,6 +214,7 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 		Config: config.Options{
 			Addresses: a.ConfigSyncs, TLS: c.opts.TLS, TryTimeout: time.Second, TracerProvider: c.opts.Tracer,
 			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network, Conns: c.configSyncConns,
+			InProcess: inprocess.ConfigSyncFinder(c.opts.Network),
 		},
 		InProcess: inprocess.CoordinatorFinder(c.opts.Network), InProcessStorage: inprocess.StorageFinder(c.opts.Network),
 		OnError: func(err error) {
