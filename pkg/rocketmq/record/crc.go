@@ -39,8 +39,8 @@ func (v *View) sums(rec []byte, sealed bool) (body, record uint32) {
 	return body & crcMask, record
 }
 
-// isIntactAroundBody verifies the `__CRC32#` property with the body's stored checksum in place of the body. That checksum
-// lacks its highest bit, so both values of the bit are tried.
+// isIntactAroundBody verifies the `__CRC32#` property with the body's stored checksum in place of the body. That
+// checksum lacks its highest bit, so both values of the bit are tried.
 func (v *View) isIntactAroundBody(rec []byte) bool {
 	bodyEnd := v.bodyEnd(rec)
 	throughBody := shiftCRC(ieeecrc.Sum(rec[:bodyEnd-len(v.Body)]), len(v.Body)) ^ v.BodyCRC

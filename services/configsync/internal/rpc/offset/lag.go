@@ -43,7 +43,8 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	bytes := 0
 	rows := s.newLagRowBuilder(req)
 	rows.chooseGroups(int(req.GetMaxIdleGroups()))
-	for listed, err := range rows.withLoadedBounds(ctx, s.listedOffsets(who, req, rows, key), min(limit, maxLoadedTopics)) {
+	offsets := s.listedOffsets(who, req, rows, key)
+	for listed, err := range rows.withLoadedBounds(ctx, offsets, min(limit, maxLoadedTopics)) {
 		if err != nil {
 			return nil, err
 		}

@@ -18,8 +18,10 @@ func TestRawAndDecodedLookupsGiveAClientTheSameRecord(t *testing.T) {
 	}, true)
 	record.Stamp(raw, 5, 600, 7000)
 	decoded := &client.StoredMessage{
-		Message: &client.Message{Topic: "T", QueueId: new(int32(3)), Body: []byte("x"), Properties: map[string]string{"a": "b"}},
-		Offset:  600, QueueOffset: 5, StoreTimestamp: 7000, BornHost: host.String(), ReconsumeTimes: 2,
+		Message: &client.Message{
+			Topic: "T", QueueId: new(int32(3)), Body: []byte("x"), Properties: map[string]string{"a": "b"},
+		},
+		Offset: 600, QueueOffset: 5, StoreTimestamp: 7000, BornHost: host.String(), ReconsumeTimes: 2,
 	}
 	both, err := RecordsOf([][]byte{raw}, []*client.StoredMessage{decoded})
 	testkit.Must(t, err)

@@ -30,7 +30,8 @@ func TestSearchesInQuickSuccessionOpenTheFileOnce(t *testing.T) {
 		}
 		testkit.Must(t, fsys.Remove(x.path(x.files[0].Name)))
 		<-time.After(2 * keepTime)
-		if err := x.Find(t.Context(), query("all"), func(int64) bool { return true }); !errors.Is(err, derived.ErrIndexDamaged) {
+		err := x.Find(t.Context(), query("all"), func(int64) bool { return true })
+		if !errors.Is(err, derived.ErrIndexDamaged) {
 			t.Errorf("after the removal of the file: %v", err)
 		}
 	})
