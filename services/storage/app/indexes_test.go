@@ -101,7 +101,10 @@ func TestTheKeyIndexBeginsWithTheFirstSearchAndHealsItself(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, "index")); err != nil {
 		t.Fatal(err)
 	}
-	n.finds("k", first)
+	testkit.Eventually(t, "a new index", func() bool { // For a moment, searches still read the removed file.
+		n.finds("k", first)
+		return len(n.indexFiles()) > 0
+	})
 	n.halt()
 	if err := os.Truncate(n.indexFiles()[0], 1000); err != nil {
 		t.Fatal(err)
