@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -111,4 +112,18 @@ func FuzzPagesAndUnitFiles(f *testing.F) {
 			t.Errorf("the program is %q", file.program())
 		}
 	})
+}
+
+func TestSystemdNeverGivesUpOnAShippedUnit(t *testing.T) {
+	units, err := filepath.Glob(docs + "/../config/*.service")
+	if err != nil || len(units) == 0 {
+		t.Fatalf("%d units, %v", len(units), err)
+	}
+	for _, name := range units {
+		text, err := os.ReadFile(name)
+		general, _, _ := strings.Cut(string(text), "[Service]") // The key counts only in the section [Unit].
+		if err != nil || !strings.Contains(general, "\nStartLimitIntervalSec=0\n") {
+			t.Errorf("%s keeps the limit of five starts in 10 s (%v)", name, err)
+		}
+	}
 }

@@ -39,6 +39,7 @@ func parseUnitFile(text string) (file unitFile, err error) {
 				return file, fmt.Errorf("%s: %w", key, err)
 			}
 		case "Description", "Wants", "After", "WantedBy", "LimitNOFILE":
+		case "StartLimitIntervalSec", "RestartSteps", "RestartMaxDelaySec": // The stand-in restarts only what it has killed.
 		default:
 			return file, fmt.Errorf("the stand-in for systemd does not know the key %s", key)
 		}
