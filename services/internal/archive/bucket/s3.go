@@ -98,7 +98,8 @@ func providerOf(a address, c Config) (credentials.Provider, error) {
 		Proxy:       proxyOfRole(c.Getenv, http.ProxyFromEnvironment),
 		DialContext: c.Network.Dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: trusted},
 	}
-	return role{&credentials.IAM{Endpoint: server, Client: &http.Client{Transport: transport, Timeout: c.Timeout}}}, nil
+	client := &http.Client{Transport: transport, Timeout: c.Timeout}
+	return &role{IAM: &credentials.IAM{Endpoint: server, Client: client}}, nil
 }
 
 // proxyFunc chooses the proxy of a request, or nil for none.
@@ -115,13 +116,25 @@ func proxyOfRole(getenv func(string) string, usual proxyFunc) proxyFunc {
 	}
 }
 
-// role has the credentials of the pod or the machine.
-type role struct{ *credentials.IAM }
+// refreshPause is the time after which a role asks again for credentials while its old ones are valid.
+const refreshPause = 30 * time.Second
 
-func (r role) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+// role has the credentials of the pod or the machine. The library calls it under a lock.
+type role struct {
+	*credentials.IAM
+	last credentials.Value
+}
+
+// RetrieveWithCredContext keeps the last credentials while they are valid, as the library asks long before their end.
+func (r *role) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	v, err := r.IAM.RetrieveWithCredContext(cc)
 	if err == nil {
+		r.last = v
 		return v, nil
+	}
+	if left := time.Until(r.last.Expiration); left > 0 {
+		r.SetExpiration(time.Now().Add(min(left, refreshPause)), 0)
+		return r.last, nil
 	}
 	failed := ErrNoCredentials.WithMsg("the role of this pod or machine gives no credentials").
 		WithRemedy("attach a role, or use a credentials file in place of the option role")

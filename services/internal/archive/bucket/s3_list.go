@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 
@@ -118,10 +119,12 @@ func (s *s3) objects(ctx context.Context, prefix, after string, each func(entry)
 	return s.entries(ctx, options, func(e entry) bool { return e.key == "" || strings.HasSuffix(e.key, "/") || each(e) })
 }
 
-// entries reads the pages of a listing. The time that each takes does not count towards the timeout.
+// entries reads the pages of a listing. The timeout holds for each page, and leaves out the calls of the function each.
 func (s *s3) entries(ctx context.Context, options minio.ListObjectsOptions, each func(entry) bool) error {
 	ctx, l := newLimit(ctx, s.timeout)
 	defer l.end()
+	// A server that passes over many delete markers sends empty pages, which the library follows silently.
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: func() { l.renew(0) }})
 	options.FetchOwner = new(bool)
 	for o := range s.core.ListObjectsIter(ctx, s.bucket, options) {
 		if o.Err != nil {
