@@ -3,9 +3,10 @@ package grpcx
 import (
 	"crypto/tls"
 	"net"
-	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/atomictime"
 )
 
 // bare returns the connection below TLS and this package's wrappers.
@@ -48,27 +49,27 @@ const askSocketEvery = 16 << 10
 
 // backlog knows since when a connection's reader has been behind its client.
 type backlog struct {
-	unasked int          // counts the bytes since the socket was last asked. Only the reader uses it.
-	since   atomic.Int64 // is in Unix ns, or 0 while the reader keeps up.
+	unasked int             // counts the bytes since the socket was last asked. Only the reader uses it.
+	since   atomictime.Time // is zero while the reader keeps up.
 }
 
 // noteRead ends a backlog only at an empty socket. A short queue there may stand before a long one at the client.
 func (b *backlog) noteRead(socket syscall.RawConn, n int) {
 	switch b.unasked += n; {
-	case b.since.Load() != 0:
+	case !b.since.Load().IsZero():
 		if unreadAtSocket(socket) == 0 {
-			b.since.Store(0)
+			b.since.Store(time.Time{})
 		}
 	case b.unasked >= askSocketEvery:
 		if b.unasked = 0; unreadAtSocket(socket) >= askSocketEvery {
-			b.since.Store(time.Now().UnixNano())
+			b.since.Store(time.Now())
 		}
 	}
 }
 
 func (b *backlog) age() time.Duration {
-	if since := b.since.Load(); since != 0 {
-		return time.Since(time.Unix(0, since))
+	if since := b.since.Load(); !since.IsZero() {
+		return time.Since(since)
 	}
 	return 0
 }

@@ -68,7 +68,7 @@ func TestASocketShowsABacklogAndWhatItsPeerHasTaken(t *testing.T) {
 	var b backlog
 	for _, isBehind := range []bool{true, true, false} {
 		_, err := io.ReadFull(server, make([]byte, askSocketEvery))
-		if b.noteRead(Socket(server), askSocketEvery); err != nil || (b.since.Load() != 0) != isBehind {
+		if b.noteRead(Socket(server), askSocketEvery); err != nil || b.since.Load().IsZero() == isBehind {
 			t.Errorf("with %d unread bytes, the backlog has lasted for %v: %v", unreadAtSocket(Socket(server)), b.age(), err)
 		}
 	}

@@ -92,7 +92,7 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 	c.started.Do(func() { clearUserTimeout(c.socket) }) // gRPC has set it to the timeout of its pings by now.
 
 	// Hundreds of readers that never block would starve the calls that they have read.
-	if c.backlog.since.Load() != 0 {
+	if !c.backlog.since.Load().IsZero() {
 		c.readers.Pass()
 	}
 	n, err := c.Conn.Read(b)

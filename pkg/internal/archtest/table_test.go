@@ -17,7 +17,7 @@ func testOnly() []string {
 
 // freeUnlessPure packages may be imported by all that are not pure.
 func freeUnlessPure() []string {
-	return []string{"pkg/instrument", "pkg/tracing", "services/internal/process/syncx"}
+	return []string{"pkg/atomictime", "pkg/instrument", "pkg/tracing", "services/internal/process/syncx"}
 }
 
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
@@ -26,6 +26,7 @@ func table() map[string]string {
 	return map[string]string{
 		"pkg/client/examples":                   "",
 		"pkg/client/examples/kv":                "client/ledger client/ledger/replica",
+		"pkg/atomictime":                        "",
 		"pkg/watermark":                         "",
 		"pkg/version":                           "",
 		"pkg/packedbatch":                       "gen rocketmq/record",
@@ -63,7 +64,7 @@ func table() map[string]string {
 		"services/internal/shape":               "rocketmq rocketmq/fastjson services/internal/mappedfile durable vfs",
 		"pkg/backoff":                           "",
 		"pkg/spawn":                             "vfs",
-		"pkg/service":                           "network vfs nearest telemetry version service/ballast service/outlet textfile units",
+		"pkg/service":                           "internal/rawsocket network vfs nearest telemetry version service/ballast service/outlet textfile units",
 		"pkg/service/outlet":                    "",
 		"pkg/service/ballast":                   "",
 		"services/internal/process/checkargs":   "",

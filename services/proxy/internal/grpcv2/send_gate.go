@@ -3,7 +3,6 @@ package grpcv2
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/atomictime"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/admission"
@@ -48,7 +48,7 @@ type SendGate struct {
 	// waiting counts the calls that need only the processor to reach their handler. A call whose body is still on its
 	// way is not among them.
 	waiting    *admission.Queue
-	refusedAt  atomic.Int64 // is when a call was last refused for the processor, in Unix ns.
+	refusedAt  atomictime.Time // is when a call was last refused for the processor.
 	memory     overload.Budget
 	bodies     *overload.Bodies
 	maxRequest int64
@@ -115,7 +115,7 @@ func (g *SendGate) hasMemory(c *connection, more int64) bool {
 }
 
 func (g *SendGate) isRefusing(now time.Time) bool {
-	return now.UnixNano()-g.refusedAt.Load() < int64(time.Second)
+	return now.Sub(g.refusedAt.Load()) < time.Second
 }
 
 // isTooLate reports whether a call has missed its time to start, and would now be stored in vain. Unless the process
@@ -125,7 +125,7 @@ func (g *SendGate) isTooLate(startBy, now time.Time) bool {
 }
 
 func (g *SendGate) refuseForProcessor(c *connection, now time.Time) error {
-	g.refusedAt.Store(now.UnixNano())
+	g.refusedAt.Store(now)
 	return g.refuse(c, overload.LimitProcessor)
 }
 

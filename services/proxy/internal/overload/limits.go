@@ -5,6 +5,7 @@ import (
 	"time"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/atomictime"
 )
 
 // Limit is a bound at which the proxy slows or refuses its clients.
@@ -58,13 +59,13 @@ func (l Limit) report() *clusterv1.Limit {
 
 // Limits knows which limits were reached lately. The zero value is ready.
 type Limits struct {
-	reachedAt [limitCount]atomic.Int64 // Unix ns
+	reachedAt [limitCount]atomictime.Time
 	reached   [limitCount]atomic.Int64
 }
 
 // Reach notes that a client was slowed or refused at a limit.
 func (ls *Limits) Reach(l Limit) {
-	ls.reachedAt[l].Store(time.Now().UnixNano())
+	ls.reachedAt[l].Store(time.Now())
 	ls.reached[l].Add(1)
 }
 
@@ -74,7 +75,7 @@ func (ls *Limits) Count(l Limit) int64 { return ls.reached[l].Load() }
 // Report describes the limits that were reached lately.
 func (ls *Limits) Report() (all []*clusterv1.Limit) {
 	for l := range limitCount {
-		if time.Since(time.Unix(0, ls.reachedAt[l].Load())) < ReportedFor {
+		if time.Since(ls.reachedAt[l].Load()) < ReportedFor {
 			all = append(all, l.report())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/atomictime"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -29,8 +30,8 @@ const (
 type refusals struct {
 	bottleneck atomic.Int32 // is a Bottleneck, by the last status of the master.
 	refused    [BottleneckCount]atomic.Int64
-	// refusedAt is the time of the last refusal in Unix ns, and refusedFor its Bottleneck.
-	refusedAt  atomic.Int64
+	// refusedAt is the time of the last refusal, and refusedFor its Bottleneck.
+	refusedAt  atomictime.Time
 	refusedFor atomic.Int32
 }
 
@@ -54,7 +55,7 @@ func (o *refusals) count() {
 	bottleneck := o.bottleneck.Load()
 	o.refused[bottleneck].Add(1)
 	o.refusedFor.Store(bottleneck)
-	o.refusedAt.Store(time.Now().UnixNano())
+	o.refusedAt.Store(time.Now())
 }
 
 // RefuseSend counts a send that the broker group has no time for, and returns the error for its client.
@@ -69,7 +70,7 @@ func (b *Broker) RefusedSends(by Bottleneck) int64 { return b.refusals.refused[b
 
 // LastRefusal returns when and why a send was last refused for the broker group.
 func (b *Broker) LastRefusal() (time.Time, Bottleneck) {
-	return time.Unix(0, b.refusals.refusedAt.Load()), Bottleneck(b.refusals.refusedFor.Load())
+	return b.refusals.refusedAt.Load(), Bottleneck(b.refusals.refusedFor.Load())
 }
 
 // admit refuses a batch for which the broker group has no time, unless an earlier try may be stored.

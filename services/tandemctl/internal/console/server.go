@@ -223,7 +223,7 @@ func (s *server) show(tab string, makePage maker) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := s.visitors.viewOf(tokenOf(r), time.Now())
 		if v != nil {
-			v.looked.Store(time.Now().UnixNano())
+			v.looked.Store(time.Now())
 			select { // a console that has just started learns in a moment whether it needs a login
 			case <-v.tried:
 			case <-time.After(time.Second):

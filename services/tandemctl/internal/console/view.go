@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/atomictime"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -42,7 +43,7 @@ type view struct {
 	tables      atomic.Pointer[tables]
 	marks       atomic.Pointer[marks]
 	events      atomic.Pointer[eventList] // the latest ones, or nil
-	looked      atomic.Int64              // when a page was last asked for, Unix nanoseconds
+	looked      atomictime.Time           // when a page was last asked for
 	// staleTables and staleMarks have a token when an action has outdated them.
 	staleTables, staleMarks syncx.Wakeup
 	questions, answers      questions // For answers, see keepingAnswers.
@@ -163,7 +164,7 @@ func (v *view) watchStatus(ctx context.Context, c *admin.Cluster) {
 			close(v.observed)
 		}
 		pause = statusIdle
-		if time.Since(time.Unix(0, v.looked.Load())) < 2*listRefresh {
+		if time.Since(v.looked.Load()) < 2*listRefresh {
 			pause = statusWatched
 		}
 		if v.statusRefusal(s) == nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/atomictime"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
@@ -72,9 +73,9 @@ type Confirmer struct {
 	waitsBegun     *watermark.Mark // It follows awaitCallCount.
 
 	// A fetch of snapshots does not name its caller. peerSnapshotVersion is the highest version that any caller has,
-	// and lastSnapshotFetchMS is the time of the last fetch in milliseconds since 1970.
+	// and lastSnapshotFetch is the time of the last fetch.
 	peerSnapshotVersion *watermark.Mark
-	lastSnapshotFetchMS atomic.Int64
+	lastSnapshotFetch   atomictime.Time
 
 	mu           sync.Mutex
 	peerVersions map[peerDataset]Version // the last answers of the peers
@@ -134,7 +135,7 @@ const FollowerSilence = 3 * time.Second
 
 // RecordSnapshotFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
 func (r *Confirmer) RecordSnapshotFetch(version int64) {
-	r.lastSnapshotFetchMS.Store(time.Now().UnixMilli())
+	r.lastSnapshotFetch.Store(time.Now())
 	r.peerSnapshotVersion.Advance(version)
 }
 
@@ -142,5 +143,5 @@ func (r *Confirmer) RecordSnapshotFetch(version int64) {
 func (r *Confirmer) PeerSnapshotVersion() int64 { return r.peerSnapshotVersion.Load() }
 
 func (r *Confirmer) hasSnapshotFetcher() bool {
-	return time.Since(time.UnixMilli(r.lastSnapshotFetchMS.Load())) < FollowerSilence
+	return time.Since(r.lastSnapshotFetch.Load()) < FollowerSilence
 }

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/atomictime"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -41,7 +41,7 @@ func (c *Conn) QueryRoute(ctx context.Context, r *requests.Request) (wire.Answer
 		return wire.Answer{}, c.awaitGoClientTimeout()
 	}
 	if fromJava5Client(r) && c.withholdJavaRoute(name, s.isolationNow()) {
-		c.routeUnknownAt.Store(time.Now().UnixNano())
+		c.routeUnknownAt.Store(time.Now())
 		return wire.Answer{}, errRouteWithheld
 	}
 	t, fallback, err := s.TopicForRoute(ctx, name)
@@ -58,7 +58,7 @@ func (c *Conn) QueryRoute(ctx context.Context, r *requests.Request) (wire.Answer
 	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
 		return wire.Answer{Code: wire.TopicNotExist, Remark: requests.RemarkOf(err)}, nil
 	case err != nil:
-		c.routeUnknownAt.Store(time.Now().UnixNano())
+		c.routeUnknownAt.Store(time.Now())
 		return wire.Answer{}, err
 	}
 	var brokerDatas, queues []wire.Object
@@ -117,10 +117,10 @@ const routeFailureWindow = 5 * time.Second
 
 var errTemplateWithheld = errors.Join(wire.ErrNotLogged, errors.New("the route that was asked for before is not known"))
 
-func (c *Conn) recordDeniedRoute() { c.routeRequestDeniedAt.Store(time.Now().UnixNano()) }
+func (c *Conn) recordDeniedRoute() { c.routeRequestDeniedAt.Store(time.Now()) }
 
-func routeFailedRecently(at *atomic.Int64) bool {
-	return time.Since(time.Unix(0, at.Load())) < routeFailureWindow
+func routeFailedRecently(at *atomictime.Time) bool {
+	return time.Since(at.Load()) < routeFailureWindow
 }
 
 // TopicForRoute returns a topic, and the settings that a route shows for the broker groups that lack it, if any.

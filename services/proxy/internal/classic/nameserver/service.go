@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tandemlog/tandem/pkg/atomictime"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/brokers"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/requests"
 	"github.com/tandemlog/tandem/services/proxy/internal/peers"
@@ -42,7 +43,7 @@ type Conn struct {
 	*requests.Conn
 	service *Service
 
-	routeRequestDeniedAt, routeUnknownAt atomic.Int64 // when a route request last failed in that way, in Unix ns
+	routeRequestDeniedAt, routeUnknownAt atomictime.Time // when a route request last failed in that way
 	goRouteHistory                       goRouteHistory
 
 	mu         sync.Mutex // guards routeState
