@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/internal/rawsocket"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service/ballast"
 	"github.com/tandemlog/tandem/pkg/service/outlet"
@@ -161,6 +162,7 @@ func (e *Env) Defer(name string, f func(cause error) error) {
 // Main runs a service with the arguments and environment of the process and returns its exit code.
 func Main[C any](spec Spec[C]) int {
 	defer ballast.Hold()()
+	rawsocket.AllowUnannouncedCalls()
 	signal.Ignore(syscall.SIGPIPE) // a reader of our log that went away is no reason to die
 	p := process{args: os.Args[1:], environ: os.Environ(), stdout: os.Stdout, stderr: os.Stderr, fs: vfs.OS()}
 	return run(spec, &p)

@@ -25,7 +25,7 @@ func writeCall() systemCall { return systemCall{number: syscall.SYS_WRITEV} }
 func (c *systemCall) run(fd uintptr, pieces [][]byte) (int, syscall.Errno) {
 	var n uintptr
 	var errno syscall.Errno
-	if c.prepare(pieces) {
+	if c.prepare(pieces, allowsUnannounced.Load()) {
 		n, _, errno = syscall.Syscall(c.number, fd, uintptr(unsafe.Pointer(&c.vector[0])), uintptr(len(c.vector)))
 	} else {
 		n, _, errno = syscall.RawSyscall(c.number, fd, uintptr(unsafe.Pointer(&c.vector[0])), uintptr(len(c.vector)))
@@ -40,9 +40,9 @@ func (c *systemCall) run(fd uintptr, pieces [][]byte) (int, syscall.Errno) {
 
 // prepare fills the vector. A large buffer does not say how much a read will get, so a read is shortened instead of
 // announced, unless the previous one was large.
-func (c *systemCall) prepare(pieces [][]byte) (announce bool) {
+func (c *systemCall) prepare(pieces [][]byte, mayBeUnannounced bool) (announce bool) {
 	c.vector = c.vector[:0]
-	size, shorten := 0, c.number == syscall.SYS_READV && !c.inBulk
+	size, shorten := 0, mayBeUnannounced && c.number == syscall.SYS_READV && !c.inBulk
 	for _, p := range pieces {
 		if shorten {
 			if p = p[:min(len(p), maxUnannounced-size)]; len(p) == 0 {
@@ -53,5 +53,5 @@ func (c *systemCall) prepare(pieces [][]byte) (announce bool) {
 		v.SetLen(len(p))
 		c.vector, size = append(c.vector, v), size+len(p)
 	}
-	return size > maxUnannounced
+	return !mayBeUnannounced || size > maxUnannounced
 }

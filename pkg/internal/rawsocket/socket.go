@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"google.golang.org/grpc/mem"
@@ -13,6 +14,12 @@ import (
 
 // maxPieces is the most pieces that one system call takes.
 const maxPieces = 1024
+
+var allowsUnannounced atomic.Bool
+
+// AllowUnannouncedCalls is for a process whose goroutines never compute for long. Go's monitor thread sleeps through
+// such calls until the next timer, and preempts no goroutine meanwhile.
+func AllowUnannouncedCalls() { allowsUnannounced.Store(true) }
 
 // Conn is a TCP connection with this package's reads and writes. Its deadlines and errors are those of net.TCPConn.
 type Conn struct {
