@@ -1987,7 +1987,7 @@ type GetByOffsetRequest struct {
 	Size int32 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	// Asks for the response's `delivery_state` and `delivery_timestamp`.
 	WithDeliveryState bool `protobuf:"varint,3,opt,name=with_delivery_state,json=withDeliveryState,proto3" json:"with_delivery_state,omitempty"`
-	// Asks for `record` in place of `message`.
+	// Internal. Asks for `record` in place of `message`.
 	Raw           bool `protobuf:"varint,4,opt,name=raw,proto3" json:"raw,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2058,7 +2058,7 @@ type GetByOffsetResponse struct {
 	DeliveryState DeliveryState `protobuf:"varint,2,opt,name=delivery_state,json=deliveryState,proto3,enum=tandem.storage.v1.DeliveryState" json:"delivery_state,omitempty"`
 	// When a delayed message is or was due, in milliseconds since 1970. It comes with `delivery_state`.
 	DeliveryTimestamp int64 `protobuf:"varint,3,opt,name=delivery_timestamp,json=deliveryTimestamp,proto3" json:"delivery_timestamp,omitempty"`
-	// The record as it lies in the log.
+	// Internal. The record as it lies in the log.
 	Record        []byte `protobuf:"bytes,4,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2140,7 +2140,7 @@ type ListQueuesRequest struct {
 	StoredBefore int64 `protobuf:"varint,7,opt,name=stored_before,json=storedBefore,proto3" json:"stored_before,omitempty"`
 	// With a topic: only this queue.
 	QueueId *int32 `protobuf:"varint,8,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
-	// In place of a topic: only these topics, 1,000 at most.
+	// Internal. In place of a topic: only these topics, 1,000 at most.
 	Topics        []string `protobuf:"bytes,9,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2634,7 +2634,7 @@ type WatchQueuesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also report the queues of lite topics. A queue that has expired comes with the offsets 0.
 	WithLite bool `protobuf:"varint,1,opt,name=with_lite,json=withLite,proto3" json:"with_lite,omitempty"`
-	// The pause after each list, whose changes come together in the next one; none: each change comes at once.
+	// Internal. The pause after each list. The changes in that time come together in the next list.
 	Pause         *durationpb.Duration `protobuf:"bytes,2,opt,name=pause,proto3" json:"pause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3279,7 +3279,7 @@ type GetByKeyRequest struct {
 	MaxBytes    int32 `protobuf:"varint,7,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Only messages that start before this offset of the log; 0: no bound.
 	BeforeOffset int64 `protobuf:"varint,8,opt,name=before_offset,json=beforeOffset,proto3" json:"before_offset,omitempty"`
-	// Asks for `records` in place of `messages`.
+	// Internal. Asks for `records` in place of `messages`.
 	Raw           bool `protobuf:"varint,9,opt,name=raw,proto3" json:"raw,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3384,7 +3384,7 @@ type GetByKeyResponse struct {
 	Messages []*StoredMessage `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	// The before_offset that returns the older matches, on any node of the group; 0: there are none.
 	NextBeforeOffset int64 `protobuf:"varint,2,opt,name=next_before_offset,json=nextBeforeOffset,proto3" json:"next_before_offset,omitempty"`
-	// The records as they lie in the log, newest first.
+	// Internal. The records as they lie in the log, newest first.
 	Records       [][]byte `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
