@@ -226,9 +226,11 @@ func (s *situation) mustServeClients() bool {
 }
 
 // hasLastNode reports whether clients reach a proxy and a node that the episode has not touched. That node has to
-// serve consumers, however many machines are lost.
+// serve consumers, however many machines are lost, unless the proxy does not know its broker group yet.
 func (s *situation) hasLastNode() bool {
 	hasNode := func(g *world.Group) bool { return !s.views[g].retired && slices.ContainsFunc(g.Nodes, s.untouched) }
-	return slices.ContainsFunc(s.world.Groups, hasNode) && slices.ContainsFunc(s.world.Proxies, s.untouched) &&
-		!slices.ContainsFunc(s.world.Machines, s.crawls)
+	leadsToNode := func(proxy *world.Machine) bool {
+		return s.untouched(proxy) && slices.ContainsFunc(s.world.GroupsListedBy(proxy), hasNode)
+	}
+	return slices.ContainsFunc(s.world.Proxies, leadsToNode) && !slices.ContainsFunc(s.world.Machines, s.crawls)
 }

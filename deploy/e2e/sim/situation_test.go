@@ -171,3 +171,13 @@ func TestAForgottenPromotionExcusesNothing(t *testing.T) {
 		t.Error("the promotion still excuses a loss")
 	}
 }
+
+func TestABrokerGroupThatNoProxyKnowsHasNoLastNode(t *testing.T) {
+	s := situationAfter(t, "mutual", "down a0, down a1")
+	if s.world.AddsGroup = true; s.hasLastNode() {
+		t.Error("the new broker group must serve before it is added")
+	}
+	if s.world.ListAllGroups(); !s.hasLastNode() {
+		t.Error("the new broker group need not serve after it is added")
+	}
+}

@@ -268,10 +268,7 @@ func (w *World) proxy(m *Machine) program {
 
 // proxyKeys name the broker groups that a machine's proxy knows.
 func (w *World) proxyKeys(m *Machine) []string {
-	groups := w.Groups
-	if !w.ListsAllGroups(m) {
-		groups = groups[:len(groups)-1]
-	}
+	groups := w.GroupsListedBy(m)
 	var storages, configSyncs, classic []string
 	for i, g := range groups {
 		storages = append(storages, prefixed(g.Name+"/", Addresses(g.siteOf(m), StoragePort))...)

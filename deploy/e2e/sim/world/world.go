@@ -208,6 +208,14 @@ func (w *World) ListsAllGroups(m *Machine) bool {
 	return !w.AddsGroup || w.allListed || slices.Contains(w.Groups[len(w.Groups)-1].Nodes, m)
 }
 
+// GroupsListedBy returns the broker groups in the configuration of a machine's proxy.
+func (w *World) GroupsListedBy(m *Machine) []*Group {
+	if w.ListsAllGroups(m) {
+		return w.Groups
+	}
+	return w.Groups[:len(w.Groups)-1]
+}
+
 // Abandoned reports whether a fault has kept a process from stopping in time, so that its goroutines are left.
 func (w *World) Abandoned() bool {
 	defer w.lock()()
