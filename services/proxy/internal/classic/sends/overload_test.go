@@ -3,6 +3,7 @@ package sends
 import (
 	"errors"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,17 +99,18 @@ func TestLargeBodiesWaitForTheByteBudget(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, admitted := overloadServer(), make(chan time.Time, senders)
+			var all sync.WaitGroup
 			for range senders {
-				go func() {
+				all.Go(func() {
 					if r, err := largeSend(s, "a", size); err == nil {
 						admitted <- time.Now()
 						r.bodyTurn.BodyArrived()
 						<-time.After(storing)
 						r.bodyTurn.End()
 					}
-				}()
+				})
 			}
-			<-time.After(time.Minute)
+			all.Wait()
 			if len(admitted) != want {
 				t.Errorf("with %v for each, %d sends were admitted, want %d", storing, len(admitted), want)
 			}
