@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -39,11 +40,22 @@ func TestTheHelpHasEachCommandInAGroup(t *testing.T) {
 	}
 }
 
-// writeServers prints the help of each server. It leaves out flags that differ from an earlier server's only by the
-// program's name.
+// serverCommand matches a command in a server's usage, with its description.
+var serverCommand = regexp.MustCompile(`(?m)^( +\w+ \[flags\] (\S+).*\n)((?: {11}.*\n)+)`)
+
+// writeServers prints the help of each server. It leaves out the descriptions of commands that an earlier server has
+// too, and flags that differ from an earlier server's only by the program's name.
 func writeServers(page *strings.Builder, all []service.Description) {
 	firstWith := map[string]string{}
 	for _, d := range all {
+		d.Help = serverCommand.ReplaceAllStringFunc(d.Help, func(command string) string {
+			m := serverCommand.FindStringSubmatch(command)
+			if first, ok := firstWith[m[3]]; ok {
+				return m[1] + "           Does the same as " + first + ".\n"
+			}
+			firstWith[m[3]] = d.Name + " " + m[2]
+			return command
+		})
 		usage, flags, _ := strings.Cut(d.Help, "\nFlags:\n")
 		prefix := "TANDEM_" + strings.ToUpper(d.Name) + "_"
 		flags = strings.ReplaceAll(flags, prefix, "")
@@ -96,15 +108,44 @@ func writeCommand(page *strings.Builder, cmd *cobra.Command, shared map[string]s
 	writeLinks(page, &cobra.Group{Title: "Commands:"}, children)
 	// A parent's examples are left out if its subcommands have their own.
 	covered := slices.ContainsFunc(children, (*cobra.Command).HasExample)
-	if cmd.HasExample() && !covered && strings.TrimSpace(cmd.Example) != path {
-		examples := strings.ReplaceAll("\n"+strings.TrimRight(cmd.Example, "\n"), "\n  ", "\n")
-		fmt.Fprintf(page, "\n```sh%s\n```\n", examples)
+	if lines := examples(cmd); len(lines) > 0 && !covered {
+		fmt.Fprintf(page, "\n```sh\n%s\n```\n", strings.Join(lines, "\n"))
 	}
 	writeFlags(page, "Flags", cmd, cmd.LocalNonPersistentFlags(), shared)
 	writeFlags(page, "Flags of all these commands", cmd, cmd.PersistentFlags(), shared)
 	for _, child := range children {
 		writeCommand(page, child, shared)
 	}
+}
+
+// examples returns the lines of a command's examples, without those that only repeat the rest of its section.
+func examples(cmd *cobra.Command) []string {
+	var lines []string
+	for line := range strings.Lines(cmd.Example) {
+		line = strings.TrimSuffix(strings.TrimPrefix(line, "  "), "\n")
+		if plain, ok := strings.CutSuffix(line, " -o json"); !ok || !slices.Contains(lines, plain) {
+			lines = append(lines, line)
+		}
+	}
+	// Some examples are the steps of a task, so the obvious ones are left out only if all are obvious.
+	if !slices.ContainsFunc(lines, func(line string) bool { return !isObvious(cmd, line) }) {
+		return nil
+	}
+	return lines
+}
+
+// isObvious reports whether an example only fills plain names into a usage line without alternatives, and adds
+// flags without a value.
+func isObvious(cmd *cobra.Command, example string) bool {
+	rest, ok := strings.CutPrefix(example, cmd.CommandPath())
+	usage := strings.Fields(cmd.UseLine())
+	if !ok || strings.ContainsAny(rest, ":/|#<>") || slices.Contains(usage, "|") {
+		return false
+	}
+	return !slices.ContainsFunc(strings.Fields(rest), func(word string) bool {
+		flag := cmd.LocalFlags().Lookup(strings.TrimPrefix(word, "--"))
+		return strings.HasPrefix(word, "-") && !slices.Contains(usage, word) && (flag == nil || flag.NoOptDefVal == "")
+	})
 }
 
 // description returns a command's text. For an update, a link replaces the paragraphs that its create has too.

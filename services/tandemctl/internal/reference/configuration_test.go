@@ -45,6 +45,7 @@ func TestTheConfigurationPageIsCurrent(t *testing.T) {
 	all := servers(t)
 	ofBroker := brokerKeys(all[0], describe(t, broker.Spec(""), "nodes=mq:10911,mq:11911,mq:12911", "node=1"))
 	unlisted := maps.Clone(ofBroker)
+	firstWith := map[[2]string]string{} // the first program that has a key of this name and description
 	for _, d := range all {
 		fmt.Fprintf(&page, "\n## %s\n\n%s\n", d.Name, sectionTexts[d.Name])
 		for _, key := range d.Keys {
@@ -58,12 +59,26 @@ func TestTheConfigurationPageIsCurrent(t *testing.T) {
 			if slices.Contains(sharedSections, sectionOf(key)) || strings.HasPrefix(name, "archive.") {
 				continue
 			}
+			inBroker, value := "", quoted(key.Value)
 			if there, ok := ofBroker[name]; ok {
-				key.Doc += there.differenceFrom(key)
+				if inBroker = there.differenceFrom(key); inBroker == derivedFrom(namesake(d.Name, key))+"." {
+					inBroker, value = "", value+"; inherited"
+				}
 			} else if slices.Contains(brokerParts, d.Name) {
-				key.Doc += " A broker's section does not have this key."
+				inBroker = " A broker's section does not have this key."
 			}
-			writeKey(&page, key, quoted(key.Value))
+			for where, mark := range marks {
+				if before, after, ok := strings.Cut(key.Doc, " It must be equal on all "+where); ok {
+					key.Doc, value = before+after, value+"; "+mark
+				}
+			}
+			if id := [2]string{key.Name, key.Doc}; firstWith[id] == "" {
+				firstWith[id] = d.Name
+			} else {
+				key.Doc = fmt.Sprintf("It means the same as in [`%[1]s`](#%[1]s).", firstWith[id])
+			}
+			key.Doc += inBroker
+			writeKey(&page, key, value)
 		}
 	}
 	for name := range unlisted {
@@ -100,7 +115,7 @@ func (b brokerKey) differenceFrom(key service.Key) string {
 	case strings.Count(b.doc, unless) > strings.Count(key.Doc, unless):
 		return " A broker has another default. " + b.doc[strings.LastIndex(b.doc, unless):]
 	case b.follows != "" && !strings.Contains(key.Doc, unless):
-		text := " A broker derives the default from its `" + b.follows + "`"
+		text := derivedFrom(b.follows)
 		if b.value != key.Value {
 			text += " (" + quoted(b.value) + " in a single node)"
 		}
@@ -109,6 +124,16 @@ func (b brokerKey) differenceFrom(key service.Key) string {
 		return " In a broker, the default is " + quoted(b.value) + "."
 	}
 	return ""
+}
+
+func derivedFrom(key string) string { return " A broker derives the default from its `" + key + "`" }
+
+// namesake returns the broker's key that the mark "inherited" stands for in a program's part of the page.
+func namesake(program string, key service.Key) string {
+	if program == "storage" {
+		return key.Name
+	}
+	return "storage." + key.Name
 }
 
 // defaultsOf names the default of a shared key, and each program that has another one.
@@ -128,6 +153,15 @@ func quoted(value string) string {
 		return "empty"
 	}
 	return "`" + value + "`"
+}
+
+// marks stand beside the default, in place of the sentence "It must be equal on all ...", which many keys have.
+// The introduction explains each mark.
+var marks = map[string]string{
+	"nodes of the broker group.": "must match",
+	"members.":                   "must match",
+	"nodes of the broker group, and on its standby.":                      "must match with standby",
+	"brokers of a broker group, but may differ between separate proxies.": "must match in brokers",
 }
 
 func writeKey(page *strings.Builder, key service.Key, value string) {
