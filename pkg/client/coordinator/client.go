@@ -96,8 +96,8 @@ type Client struct {
 
 	life       context.Context //nolint:containedctx // of the work that outlives a call
 	stop       context.CancelFunc
-	mu         sync.Mutex // guards closed
-	closed     bool
+	mu         sync.Mutex    // guards the closing of the following channel
+	closing    chan struct{} // It is closed when Close begins to wait for the background.
 	background sync.WaitGroup
 }
 
@@ -105,7 +105,7 @@ type Client struct {
 func Dial(o Options) (*Client, error) {
 	c := &Client{
 		timeout: cmp.Or(max(o.Config.Timeout, 0), defaultTimeout), onError: o.OnError,
-		movers: make(chan struct{}, maxMovers), inProcessStorage: o.InProcessStorage,
+		movers: make(chan struct{}, maxMovers), inProcessStorage: o.InProcessStorage, closing: make(chan struct{}),
 	}
 	if o.Storage.Credentials == nil {
 		o.Storage.Credentials = o.Config.Credentials
@@ -137,13 +137,15 @@ func Dial(o Options) (*Client, error) {
 	return c, nil
 }
 
-// Close sends what Batch.Done has reported, for a second at most, and closes all connections. Forwarded batches whose
-// connection has not broken count as arrived.
+// Close ends the waiting receives, sends what Batch.Done has reported, for a second at most, and closes all
+// connections. Forwarded batches whose connection has not broken count as arrived.
 func (c *Client) Close() error {
 	c.confirmArrivals(true)
 	c.sendWaiting()
 	c.mu.Lock()
-	c.closed = true
+	if !c.isClosing() {
+		close(c.closing)
+	}
 	c.mu.Unlock()
 	defer time.AfterFunc(closeWait, c.stop).Stop()
 	c.background.Wait()
@@ -155,10 +157,20 @@ func (c *Client) Close() error {
 func (c *Client) spawn(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.closed {
-		c.background.Go(f)
+	if c.isClosing() {
+		return false
 	}
-	return !c.closed
+	c.background.Go(f)
+	return true
+}
+
+func (c *Client) isClosing() bool {
+	select {
+	case <-c.closing:
+		return true
+	default:
+		return false
+	}
 }
 
 func (c *Client) failed(err error) {

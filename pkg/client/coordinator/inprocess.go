@@ -90,30 +90,6 @@ func (l *leaders) inProcess(n *node) InProcess {
 	return l.inProcessAt(n.addr)
 }
 
-// lease makes one call of Lease.
-func (l *leaders) lease(
-	ctx context.Context, n *node, req *configsyncv1.LeaseRequest,
-) (*configsyncv1.LeaseResponse, error) {
-	if local := l.inProcess(n); local != nil {
-		lease := func(ctx context.Context) (*configsyncv1.LeaseResponse, error) { return local.Lease(ctx, req) }
-		return nodes.InProcess(ctx, l.Set, n.addr, n.watch, lease)
-	}
-	conn, err := l.acquire(n)
-	if err != nil {
-		return nil, err
-	}
-	defer l.release(conn)
-	stream, err := conn.Lease(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := stream.Recv()
-	if err == nil {
-		_, _ = stream.Recv() // the end of the stream; the lease holds however it ends
-	}
-	return resp, err
-}
-
 // settling is the service of a node, whose Settle and Skip stay in the process where they can.
 type settling struct {
 	service

@@ -400,7 +400,9 @@ type LeaseRequest struct {
 	// With START_POSITION_EARLIEST: the first message in the storage's log, and not in its archive.
 	StartLocal bool `protobuf:"varint,18,opt,name=start_local,json=startLocal,proto3" json:"start_local,omitempty"`
 	// Internal. Tells filters apart whose `filter` is not a complete tag expression; otherwise 0.
-	FilterDigest  uint64 `protobuf:"fixed64,19,opt,name=filter_digest,json=filterDigest,proto3" json:"filter_digest,omitempty"`
+	FilterDigest uint64 `protobuf:"fixed64,19,opt,name=filter_digest,json=filterDigest,proto3" json:"filter_digest,omitempty"`
+	// A random number by which EndLease can name this call; 0: none.
+	CallId        uint64 `protobuf:"fixed64,20,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -568,6 +570,101 @@ func (x *LeaseRequest) GetFilterDigest() uint64 {
 	return 0
 }
 
+func (x *LeaseRequest) GetCallId() uint64 {
+	if x != nil {
+		return x.CallId
+	}
+	return 0
+}
+
+type EndLeaseRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	CallId        uint64                 `protobuf:"fixed64,2,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndLeaseRequest) Reset() {
+	*x = EndLeaseRequest{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndLeaseRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndLeaseRequest) ProtoMessage() {}
+
+func (x *EndLeaseRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndLeaseRequest.ProtoReflect.Descriptor instead.
+func (*EndLeaseRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *EndLeaseRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *EndLeaseRequest) GetCallId() uint64 {
+	if x != nil {
+		return x.CallId
+	}
+	return 0
+}
+
+type EndLeaseResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndLeaseResponse) Reset() {
+	*x = EndLeaseResponse{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndLeaseResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndLeaseResponse) ProtoMessage() {}
+
+func (x *EndLeaseResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndLeaseResponse.ProtoReflect.Descriptor instead.
+func (*EndLeaseResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{2}
+}
+
 // LeasedRun is consecutive messages of one queue.
 type LeasedRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -594,7 +691,7 @@ type LeasedRun struct {
 
 func (x *LeasedRun) Reset() {
 	*x = LeasedRun{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[1]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -606,7 +703,7 @@ func (x *LeasedRun) String() string {
 func (*LeasedRun) ProtoMessage() {}
 
 func (x *LeasedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[1]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -619,7 +716,7 @@ func (x *LeasedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedRun.ProtoReflect.Descriptor instead.
 func (*LeasedRun) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{1}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *LeasedRun) GetSource() uint32 {
@@ -731,7 +828,7 @@ type LeaseResponse struct {
 
 func (x *LeaseResponse) Reset() {
 	*x = LeaseResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[2]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +840,7 @@ func (x *LeaseResponse) String() string {
 func (*LeaseResponse) ProtoMessage() {}
 
 func (x *LeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[2]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +853,7 @@ func (x *LeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseResponse.ProtoReflect.Descriptor instead.
 func (*LeaseResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{2}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LeaseResponse) GetRuns() []*LeasedRun {
@@ -869,7 +966,7 @@ type SkipRequest struct {
 
 func (x *SkipRequest) Reset() {
 	*x = SkipRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[3]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +978,7 @@ func (x *SkipRequest) String() string {
 func (*SkipRequest) ProtoMessage() {}
 
 func (x *SkipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[3]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +991,7 @@ func (x *SkipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipRequest.ProtoReflect.Descriptor instead.
 func (*SkipRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{3}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SkipRequest) GetHandle() string {
@@ -949,7 +1046,7 @@ type SkipResponse struct {
 
 func (x *SkipResponse) Reset() {
 	*x = SkipResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1058,7 @@ func (x *SkipResponse) String() string {
 func (*SkipResponse) ProtoMessage() {}
 
 func (x *SkipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1071,7 @@ func (x *SkipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipResponse.ProtoReflect.Descriptor instead.
 func (*SkipResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SkipResponse) GetHeld() []int64 {
@@ -1007,7 +1104,7 @@ type Settlement struct {
 
 func (x *Settlement) Reset() {
 	*x = Settlement{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1019,7 +1116,7 @@ func (x *Settlement) String() string {
 func (*Settlement) ProtoMessage() {}
 
 func (x *Settlement) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1032,7 +1129,7 @@ func (x *Settlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settlement.ProtoReflect.Descriptor instead.
 func (*Settlement) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Settlement) GetHandle() string {
@@ -1113,7 +1210,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1222,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1235,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SettleRequest) GetSettlements() []*Settlement {
@@ -1179,7 +1276,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1288,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1301,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SettleResponse) GetRefused() map[int32]string {
@@ -1256,7 +1353,7 @@ type PrepareCopyRequest struct {
 
 func (x *PrepareCopyRequest) Reset() {
 	*x = PrepareCopyRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1365,7 @@ func (x *PrepareCopyRequest) String() string {
 func (*PrepareCopyRequest) ProtoMessage() {}
 
 func (x *PrepareCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1378,7 @@ func (x *PrepareCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCopyRequest.ProtoReflect.Descriptor instead.
 func (*PrepareCopyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PrepareCopyRequest) GetHandle() string {
@@ -1327,7 +1424,7 @@ type PrepareCopyResponse struct {
 
 func (x *PrepareCopyResponse) Reset() {
 	*x = PrepareCopyResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1436,7 @@ func (x *PrepareCopyResponse) String() string {
 func (*PrepareCopyResponse) ProtoMessage() {}
 
 func (x *PrepareCopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1449,7 @@ func (x *PrepareCopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCopyResponse.ProtoReflect.Descriptor instead.
 func (*PrepareCopyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PrepareCopyResponse) GetTopic() string {
@@ -1419,7 +1516,7 @@ type ConfirmCopyRequest struct {
 
 func (x *ConfirmCopyRequest) Reset() {
 	*x = ConfirmCopyRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1431,7 +1528,7 @@ func (x *ConfirmCopyRequest) String() string {
 func (*ConfirmCopyRequest) ProtoMessage() {}
 
 func (x *ConfirmCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1444,7 +1541,7 @@ func (x *ConfirmCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCopyRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmCopyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConfirmCopyRequest) GetGroup() string {
@@ -1485,7 +1582,7 @@ type ConfirmCopyResponse struct {
 
 func (x *ConfirmCopyResponse) Reset() {
 	*x = ConfirmCopyResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1594,7 @@ func (x *ConfirmCopyResponse) String() string {
 func (*ConfirmCopyResponse) ProtoMessage() {}
 
 func (x *ConfirmCopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1607,7 @@ func (x *ConfirmCopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCopyResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmCopyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConfirmCopyResponse) GetHeld() bool {
@@ -1536,7 +1633,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1548,7 +1645,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1561,7 +1658,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Subscription) GetTopic() string {
@@ -1617,7 +1714,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1726,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1739,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeartbeatRequest) GetGroup() string {
@@ -1695,7 +1792,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1804,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1817,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{16}
 }
 
 type AlignStartRequest struct {
@@ -1735,7 +1832,7 @@ type AlignStartRequest struct {
 
 func (x *AlignStartRequest) Reset() {
 	*x = AlignStartRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1844,7 @@ func (x *AlignStartRequest) String() string {
 func (*AlignStartRequest) ProtoMessage() {}
 
 func (x *AlignStartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1857,7 @@ func (x *AlignStartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlignStartRequest.ProtoReflect.Descriptor instead.
 func (*AlignStartRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AlignStartRequest) GetGroup() string {
@@ -1794,7 +1891,7 @@ type AlignStartResponse struct {
 
 func (x *AlignStartResponse) Reset() {
 	*x = AlignStartResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1903,7 @@ func (x *AlignStartResponse) String() string {
 func (*AlignStartResponse) ProtoMessage() {}
 
 func (x *AlignStartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1916,7 @@ func (x *AlignStartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlignStartResponse.ProtoReflect.Descriptor instead.
 func (*AlignStartResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AlignStartResponse) GetStartTimestamp() int64 {
@@ -1839,7 +1936,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1948,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1961,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LeaveRequest) GetGroup() string {
@@ -1889,7 +1986,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +1998,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2011,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{20}
 }
 
 type DescribeGroupRequest struct {
@@ -1930,7 +2027,7 @@ type DescribeGroupRequest struct {
 
 func (x *DescribeGroupRequest) Reset() {
 	*x = DescribeGroupRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2039,7 @@ func (x *DescribeGroupRequest) String() string {
 func (*DescribeGroupRequest) ProtoMessage() {}
 
 func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2052,7 @@ func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DescribeGroupRequest) GetGroup() string {
@@ -2000,7 +2097,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2109,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2122,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GroupMember) GetClientId() string {
@@ -2112,7 +2209,7 @@ type GroupQueue struct {
 
 func (x *GroupQueue) Reset() {
 	*x = GroupQueue{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2221,7 @@ func (x *GroupQueue) String() string {
 func (*GroupQueue) ProtoMessage() {}
 
 func (x *GroupQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2234,7 @@ func (x *GroupQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupQueue.ProtoReflect.Descriptor instead.
 func (*GroupQueue) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GroupQueue) GetTopic() string {
@@ -2257,7 +2354,7 @@ type DescribeGroupResponse struct {
 
 func (x *DescribeGroupResponse) Reset() {
 	*x = DescribeGroupResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2366,7 @@ func (x *DescribeGroupResponse) String() string {
 func (*DescribeGroupResponse) ProtoMessage() {}
 
 func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2379,7 @@ func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DescribeGroupResponse) GetMembers() []*GroupMember {
@@ -2382,7 +2479,7 @@ type FetchSnapshotRequest struct {
 
 func (x *FetchSnapshotRequest) Reset() {
 	*x = FetchSnapshotRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2491,7 @@ func (x *FetchSnapshotRequest) String() string {
 func (*FetchSnapshotRequest) ProtoMessage() {}
 
 func (x *FetchSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2504,7 @@ func (x *FetchSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*FetchSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FetchSnapshotRequest) GetCluster() string {
@@ -2501,7 +2598,7 @@ type FetchSnapshotResponse struct {
 
 func (x *FetchSnapshotResponse) Reset() {
 	*x = FetchSnapshotResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2610,7 @@ func (x *FetchSnapshotResponse) String() string {
 func (*FetchSnapshotResponse) ProtoMessage() {}
 
 func (x *FetchSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2623,7 @@ func (x *FetchSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*FetchSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FetchSnapshotResponse) GetPiece() []byte {
@@ -2558,7 +2655,7 @@ type GetSavedSnapshotRequest struct {
 
 func (x *GetSavedSnapshotRequest) Reset() {
 	*x = GetSavedSnapshotRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2667,7 @@ func (x *GetSavedSnapshotRequest) String() string {
 func (*GetSavedSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSavedSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2680,7 @@ func (x *GetSavedSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSavedSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSavedSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{27}
 }
 
 type GetSavedSnapshotResponse struct {
@@ -2598,7 +2695,7 @@ type GetSavedSnapshotResponse struct {
 
 func (x *GetSavedSnapshotResponse) Reset() {
 	*x = GetSavedSnapshotResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2610,7 +2707,7 @@ func (x *GetSavedSnapshotResponse) String() string {
 func (*GetSavedSnapshotResponse) ProtoMessage() {}
 
 func (x *GetSavedSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2623,7 +2720,7 @@ func (x *GetSavedSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSavedSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*GetSavedSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetSavedSnapshotResponse) GetEpochId() uint64 {
@@ -2644,7 +2741,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/activity.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a\x1ftandem/configsync/v1/lite.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a!tandem/configsync/v1/unread.proto\"\xb0\x05\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/activity.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a\x1ftandem/configsync/v1/lite.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a!tandem/configsync/v1/unread.proto\"\xc9\x05\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2668,8 +2765,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"lite_token\x18\x11 \x01(\x06R\tliteToken\x12\x1f\n" +
 	"\vstart_local\x18\x12 \x01(\bR\n" +
 	"startLocal\x12#\n" +
-	"\rfilter_digest\x18\x13 \x01(\x06R\ffilterDigestB\v\n" +
-	"\t_queue_id\"\xdf\x02\n" +
+	"\rfilter_digest\x18\x13 \x01(\x06R\ffilterDigest\x12\x17\n" +
+	"\acall_id\x18\x14 \x01(\x06R\x06callIdB\v\n" +
+	"\t_queue_id\"@\n" +
+	"\x0fEndLeaseRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
+	"\acall_id\x18\x02 \x01(\x06R\x06callId\"\x12\n" +
+	"\x10EndLeaseResponse\"\xdf\x02\n" +
 	"\tLeasedRun\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12!\n" +
@@ -2880,9 +2982,10 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x1bMEMBER_PROTOCOL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_PROTOCOL_GO\x10\x01\x12\x18\n" +
 	"\x14MEMBER_PROTOCOL_GRPC\x10\x02\x12\x1b\n" +
-	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xbd\x16\n" +
+	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xaf\x17\n" +
 	"\x12CoordinatorService\x12|\n" +
-	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12\x88\x01\n" +
+	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12p\n" +
+	"\bEndLease\x12%.tandem.configsync.v1.EndLeaseRequest\x1a&.tandem.configsync.v1.EndLeaseResponse\"\x15\x92\xf5\x18\x11Sub Group:{group}\x12\x88\x01\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8f\x01\n" +
 	"\x06Settle\x12#.tandem.configsync.v1.SettleRequest\x1a$.tandem.configsync.v1.SettleResponse\":\x92\xf5\x186handler: Sub on the group and the topic in each handle\x12\x9d\x01\n" +
 	"\vPrepareCopy\x12(.tandem.configsync.v1.PrepareCopyRequest\x1a).tandem.configsync.v1.PrepareCopyResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8c\x01\n" +
@@ -2920,7 +3023,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_coordinator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(StartPosition)(0),                   // 0: tandem.configsync.v1.StartPosition
 	(LeaseAction)(0),                     // 1: tandem.configsync.v1.LeaseAction
@@ -2929,135 +3032,139 @@ var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(Replay)(0),                          // 4: tandem.configsync.v1.Replay
 	(MemberProtocol)(0),                  // 5: tandem.configsync.v1.MemberProtocol
 	(*LeaseRequest)(nil),                 // 6: tandem.configsync.v1.LeaseRequest
-	(*LeasedRun)(nil),                    // 7: tandem.configsync.v1.LeasedRun
-	(*LeaseResponse)(nil),                // 8: tandem.configsync.v1.LeaseResponse
-	(*SkipRequest)(nil),                  // 9: tandem.configsync.v1.SkipRequest
-	(*SkipResponse)(nil),                 // 10: tandem.configsync.v1.SkipResponse
-	(*Settlement)(nil),                   // 11: tandem.configsync.v1.Settlement
-	(*SettleRequest)(nil),                // 12: tandem.configsync.v1.SettleRequest
-	(*SettleResponse)(nil),               // 13: tandem.configsync.v1.SettleResponse
-	(*PrepareCopyRequest)(nil),           // 14: tandem.configsync.v1.PrepareCopyRequest
-	(*PrepareCopyResponse)(nil),          // 15: tandem.configsync.v1.PrepareCopyResponse
-	(*ConfirmCopyRequest)(nil),           // 16: tandem.configsync.v1.ConfirmCopyRequest
-	(*ConfirmCopyResponse)(nil),          // 17: tandem.configsync.v1.ConfirmCopyResponse
-	(*Subscription)(nil),                 // 18: tandem.configsync.v1.Subscription
-	(*HeartbeatRequest)(nil),             // 19: tandem.configsync.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),            // 20: tandem.configsync.v1.HeartbeatResponse
-	(*AlignStartRequest)(nil),            // 21: tandem.configsync.v1.AlignStartRequest
-	(*AlignStartResponse)(nil),           // 22: tandem.configsync.v1.AlignStartResponse
-	(*LeaveRequest)(nil),                 // 23: tandem.configsync.v1.LeaveRequest
-	(*LeaveResponse)(nil),                // 24: tandem.configsync.v1.LeaveResponse
-	(*DescribeGroupRequest)(nil),         // 25: tandem.configsync.v1.DescribeGroupRequest
-	(*GroupMember)(nil),                  // 26: tandem.configsync.v1.GroupMember
-	(*GroupQueue)(nil),                   // 27: tandem.configsync.v1.GroupQueue
-	(*DescribeGroupResponse)(nil),        // 28: tandem.configsync.v1.DescribeGroupResponse
-	(*FetchSnapshotRequest)(nil),         // 29: tandem.configsync.v1.FetchSnapshotRequest
-	(*FetchSnapshotResponse)(nil),        // 30: tandem.configsync.v1.FetchSnapshotResponse
-	(*GetSavedSnapshotRequest)(nil),      // 31: tandem.configsync.v1.GetSavedSnapshotRequest
-	(*GetSavedSnapshotResponse)(nil),     // 32: tandem.configsync.v1.GetSavedSnapshotResponse
-	nil,                                  // 33: tandem.configsync.v1.SettleResponse.RefusedEntry
-	(*durationpb.Duration)(nil),          // 34: google.protobuf.Duration
-	(*MessageProgress)(nil),              // 35: tandem.configsync.v1.MessageProgress
-	(*Puller)(nil),                       // 36: tandem.configsync.v1.Puller
-	(*LockedQueue)(nil),                  // 37: tandem.configsync.v1.LockedQueue
-	(*GroupTally)(nil),                   // 38: tandem.configsync.v1.GroupTally
-	(*StandIn)(nil),                      // 39: tandem.configsync.v1.StandIn
-	(*SyncLiteRequest)(nil),              // 40: tandem.configsync.v1.SyncLiteRequest
-	(*WatchLiteRequest)(nil),             // 41: tandem.configsync.v1.WatchLiteRequest
-	(*ListGroupActivityRequest)(nil),     // 42: tandem.configsync.v1.ListGroupActivityRequest
-	(*ListUnreadRequest)(nil),            // 43: tandem.configsync.v1.ListUnreadRequest
-	(*GetProgressRequest)(nil),           // 44: tandem.configsync.v1.GetProgressRequest
-	(*ListDeadLetterQueuesRequest)(nil),  // 45: tandem.configsync.v1.ListDeadLetterQueuesRequest
-	(*ResendDeadLettersRequest)(nil),     // 46: tandem.configsync.v1.ResendDeadLettersRequest
-	(*RelayPullersRequest)(nil),          // 47: tandem.configsync.v1.RelayPullersRequest
-	(*LockQueuesRequest)(nil),            // 48: tandem.configsync.v1.LockQueuesRequest
-	(*QueryPositionRequest)(nil),         // 49: tandem.configsync.v1.QueryPositionRequest
-	(*SyncLiteResponse)(nil),             // 50: tandem.configsync.v1.SyncLiteResponse
-	(*WatchLiteResponse)(nil),            // 51: tandem.configsync.v1.WatchLiteResponse
-	(*ListGroupActivityResponse)(nil),    // 52: tandem.configsync.v1.ListGroupActivityResponse
-	(*ListUnreadResponse)(nil),           // 53: tandem.configsync.v1.ListUnreadResponse
-	(*GetProgressResponse)(nil),          // 54: tandem.configsync.v1.GetProgressResponse
-	(*ListDeadLetterQueuesResponse)(nil), // 55: tandem.configsync.v1.ListDeadLetterQueuesResponse
-	(*ResendDeadLettersResponse)(nil),    // 56: tandem.configsync.v1.ResendDeadLettersResponse
-	(*RelayPullersResponse)(nil),         // 57: tandem.configsync.v1.RelayPullersResponse
-	(*LockQueuesResponse)(nil),           // 58: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionResponse)(nil),        // 59: tandem.configsync.v1.QueryPositionResponse
+	(*EndLeaseRequest)(nil),              // 7: tandem.configsync.v1.EndLeaseRequest
+	(*EndLeaseResponse)(nil),             // 8: tandem.configsync.v1.EndLeaseResponse
+	(*LeasedRun)(nil),                    // 9: tandem.configsync.v1.LeasedRun
+	(*LeaseResponse)(nil),                // 10: tandem.configsync.v1.LeaseResponse
+	(*SkipRequest)(nil),                  // 11: tandem.configsync.v1.SkipRequest
+	(*SkipResponse)(nil),                 // 12: tandem.configsync.v1.SkipResponse
+	(*Settlement)(nil),                   // 13: tandem.configsync.v1.Settlement
+	(*SettleRequest)(nil),                // 14: tandem.configsync.v1.SettleRequest
+	(*SettleResponse)(nil),               // 15: tandem.configsync.v1.SettleResponse
+	(*PrepareCopyRequest)(nil),           // 16: tandem.configsync.v1.PrepareCopyRequest
+	(*PrepareCopyResponse)(nil),          // 17: tandem.configsync.v1.PrepareCopyResponse
+	(*ConfirmCopyRequest)(nil),           // 18: tandem.configsync.v1.ConfirmCopyRequest
+	(*ConfirmCopyResponse)(nil),          // 19: tandem.configsync.v1.ConfirmCopyResponse
+	(*Subscription)(nil),                 // 20: tandem.configsync.v1.Subscription
+	(*HeartbeatRequest)(nil),             // 21: tandem.configsync.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),            // 22: tandem.configsync.v1.HeartbeatResponse
+	(*AlignStartRequest)(nil),            // 23: tandem.configsync.v1.AlignStartRequest
+	(*AlignStartResponse)(nil),           // 24: tandem.configsync.v1.AlignStartResponse
+	(*LeaveRequest)(nil),                 // 25: tandem.configsync.v1.LeaveRequest
+	(*LeaveResponse)(nil),                // 26: tandem.configsync.v1.LeaveResponse
+	(*DescribeGroupRequest)(nil),         // 27: tandem.configsync.v1.DescribeGroupRequest
+	(*GroupMember)(nil),                  // 28: tandem.configsync.v1.GroupMember
+	(*GroupQueue)(nil),                   // 29: tandem.configsync.v1.GroupQueue
+	(*DescribeGroupResponse)(nil),        // 30: tandem.configsync.v1.DescribeGroupResponse
+	(*FetchSnapshotRequest)(nil),         // 31: tandem.configsync.v1.FetchSnapshotRequest
+	(*FetchSnapshotResponse)(nil),        // 32: tandem.configsync.v1.FetchSnapshotResponse
+	(*GetSavedSnapshotRequest)(nil),      // 33: tandem.configsync.v1.GetSavedSnapshotRequest
+	(*GetSavedSnapshotResponse)(nil),     // 34: tandem.configsync.v1.GetSavedSnapshotResponse
+	nil,                                  // 35: tandem.configsync.v1.SettleResponse.RefusedEntry
+	(*durationpb.Duration)(nil),          // 36: google.protobuf.Duration
+	(*MessageProgress)(nil),              // 37: tandem.configsync.v1.MessageProgress
+	(*Puller)(nil),                       // 38: tandem.configsync.v1.Puller
+	(*LockedQueue)(nil),                  // 39: tandem.configsync.v1.LockedQueue
+	(*GroupTally)(nil),                   // 40: tandem.configsync.v1.GroupTally
+	(*StandIn)(nil),                      // 41: tandem.configsync.v1.StandIn
+	(*SyncLiteRequest)(nil),              // 42: tandem.configsync.v1.SyncLiteRequest
+	(*WatchLiteRequest)(nil),             // 43: tandem.configsync.v1.WatchLiteRequest
+	(*ListGroupActivityRequest)(nil),     // 44: tandem.configsync.v1.ListGroupActivityRequest
+	(*ListUnreadRequest)(nil),            // 45: tandem.configsync.v1.ListUnreadRequest
+	(*GetProgressRequest)(nil),           // 46: tandem.configsync.v1.GetProgressRequest
+	(*ListDeadLetterQueuesRequest)(nil),  // 47: tandem.configsync.v1.ListDeadLetterQueuesRequest
+	(*ResendDeadLettersRequest)(nil),     // 48: tandem.configsync.v1.ResendDeadLettersRequest
+	(*RelayPullersRequest)(nil),          // 49: tandem.configsync.v1.RelayPullersRequest
+	(*LockQueuesRequest)(nil),            // 50: tandem.configsync.v1.LockQueuesRequest
+	(*QueryPositionRequest)(nil),         // 51: tandem.configsync.v1.QueryPositionRequest
+	(*SyncLiteResponse)(nil),             // 52: tandem.configsync.v1.SyncLiteResponse
+	(*WatchLiteResponse)(nil),            // 53: tandem.configsync.v1.WatchLiteResponse
+	(*ListGroupActivityResponse)(nil),    // 54: tandem.configsync.v1.ListGroupActivityResponse
+	(*ListUnreadResponse)(nil),           // 55: tandem.configsync.v1.ListUnreadResponse
+	(*GetProgressResponse)(nil),          // 56: tandem.configsync.v1.GetProgressResponse
+	(*ListDeadLetterQueuesResponse)(nil), // 57: tandem.configsync.v1.ListDeadLetterQueuesResponse
+	(*ResendDeadLettersResponse)(nil),    // 58: tandem.configsync.v1.ResendDeadLettersResponse
+	(*RelayPullersResponse)(nil),         // 59: tandem.configsync.v1.RelayPullersResponse
+	(*LockQueuesResponse)(nil),           // 60: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionResponse)(nil),        // 61: tandem.configsync.v1.QueryPositionResponse
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
-	34, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
-	34, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
+	36, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
+	36, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 2: tandem.configsync.v1.LeaseRequest.start:type_name -> tandem.configsync.v1.StartPosition
-	34, // 3: tandem.configsync.v1.LeaseRequest.min_consume_timeout:type_name -> google.protobuf.Duration
+	36, // 3: tandem.configsync.v1.LeaseRequest.min_consume_timeout:type_name -> google.protobuf.Duration
 	1,  // 4: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
-	7,  // 5: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
-	34, // 6: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
+	9,  // 5: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
+	36, // 6: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
 	2,  // 7: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
-	34, // 8: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
+	36, // 8: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
 	3,  // 9: tandem.configsync.v1.Settlement.transit:type_name -> tandem.configsync.v1.Transit
 	6,  // 10: tandem.configsync.v1.Settlement.terms:type_name -> tandem.configsync.v1.LeaseRequest
-	11, // 11: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
+	13, // 11: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
 	4,  // 12: tandem.configsync.v1.SettleRequest.replay:type_name -> tandem.configsync.v1.Replay
-	33, // 13: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
+	35, // 13: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
 	0,  // 14: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
-	18, // 15: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	20, // 15: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
 	5,  // 16: tandem.configsync.v1.HeartbeatRequest.protocol:type_name -> tandem.configsync.v1.MemberProtocol
-	18, // 17: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	34, // 18: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
+	20, // 17: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	36, // 18: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
 	5,  // 19: tandem.configsync.v1.GroupMember.protocol:type_name -> tandem.configsync.v1.MemberProtocol
-	35, // 20: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
-	35, // 21: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
-	34, // 22: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
-	26, // 23: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
-	27, // 24: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
-	36, // 25: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
-	37, // 26: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
-	38, // 27: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
-	34, // 28: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
-	39, // 29: tandem.configsync.v1.DescribeGroupResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
+	37, // 20: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	37, // 21: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
+	36, // 22: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
+	28, // 23: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
+	29, // 24: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
+	38, // 25: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
+	39, // 26: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
+	40, // 27: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
+	36, // 28: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
+	41, // 29: tandem.configsync.v1.DescribeGroupResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
 	6,  // 30: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
-	9,  // 31: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
-	12, // 32: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
-	14, // 33: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
-	16, // 34: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
-	19, // 35: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	40, // 36: tandem.configsync.v1.CoordinatorService.SyncLite:input_type -> tandem.configsync.v1.SyncLiteRequest
-	41, // 37: tandem.configsync.v1.CoordinatorService.WatchLite:input_type -> tandem.configsync.v1.WatchLiteRequest
-	21, // 38: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
-	23, // 39: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	25, // 40: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	42, // 41: tandem.configsync.v1.CoordinatorService.ListGroupActivity:input_type -> tandem.configsync.v1.ListGroupActivityRequest
-	43, // 42: tandem.configsync.v1.CoordinatorService.ListUnread:input_type -> tandem.configsync.v1.ListUnreadRequest
-	44, // 43: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
-	45, // 44: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
-	46, // 45: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
-	47, // 46: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
-	48, // 47: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
-	49, // 48: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
-	29, // 49: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	31, // 50: tandem.configsync.v1.CoordinatorService.GetSavedSnapshot:input_type -> tandem.configsync.v1.GetSavedSnapshotRequest
-	8,  // 51: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	10, // 52: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	13, // 53: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	15, // 54: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	17, // 55: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
-	20, // 56: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	50, // 57: tandem.configsync.v1.CoordinatorService.SyncLite:output_type -> tandem.configsync.v1.SyncLiteResponse
-	51, // 58: tandem.configsync.v1.CoordinatorService.WatchLite:output_type -> tandem.configsync.v1.WatchLiteResponse
-	22, // 59: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
-	24, // 60: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	28, // 61: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	52, // 62: tandem.configsync.v1.CoordinatorService.ListGroupActivity:output_type -> tandem.configsync.v1.ListGroupActivityResponse
-	53, // 63: tandem.configsync.v1.CoordinatorService.ListUnread:output_type -> tandem.configsync.v1.ListUnreadResponse
-	54, // 64: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
-	55, // 65: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
-	56, // 66: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
-	57, // 67: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
-	58, // 68: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
-	59, // 69: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
-	30, // 70: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	32, // 71: tandem.configsync.v1.CoordinatorService.GetSavedSnapshot:output_type -> tandem.configsync.v1.GetSavedSnapshotResponse
-	51, // [51:72] is the sub-list for method output_type
-	30, // [30:51] is the sub-list for method input_type
+	7,  // 31: tandem.configsync.v1.CoordinatorService.EndLease:input_type -> tandem.configsync.v1.EndLeaseRequest
+	11, // 32: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
+	14, // 33: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
+	16, // 34: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
+	18, // 35: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
+	21, // 36: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
+	42, // 37: tandem.configsync.v1.CoordinatorService.SyncLite:input_type -> tandem.configsync.v1.SyncLiteRequest
+	43, // 38: tandem.configsync.v1.CoordinatorService.WatchLite:input_type -> tandem.configsync.v1.WatchLiteRequest
+	23, // 39: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
+	25, // 40: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	27, // 41: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	44, // 42: tandem.configsync.v1.CoordinatorService.ListGroupActivity:input_type -> tandem.configsync.v1.ListGroupActivityRequest
+	45, // 43: tandem.configsync.v1.CoordinatorService.ListUnread:input_type -> tandem.configsync.v1.ListUnreadRequest
+	46, // 44: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
+	47, // 45: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
+	48, // 46: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
+	49, // 47: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
+	50, // 48: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
+	51, // 49: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
+	31, // 50: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	33, // 51: tandem.configsync.v1.CoordinatorService.GetSavedSnapshot:input_type -> tandem.configsync.v1.GetSavedSnapshotRequest
+	10, // 52: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	8,  // 53: tandem.configsync.v1.CoordinatorService.EndLease:output_type -> tandem.configsync.v1.EndLeaseResponse
+	12, // 54: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	15, // 55: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	17, // 56: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	19, // 57: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
+	22, // 58: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	52, // 59: tandem.configsync.v1.CoordinatorService.SyncLite:output_type -> tandem.configsync.v1.SyncLiteResponse
+	53, // 60: tandem.configsync.v1.CoordinatorService.WatchLite:output_type -> tandem.configsync.v1.WatchLiteResponse
+	24, // 61: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	26, // 62: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	30, // 63: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	54, // 64: tandem.configsync.v1.CoordinatorService.ListGroupActivity:output_type -> tandem.configsync.v1.ListGroupActivityResponse
+	55, // 65: tandem.configsync.v1.CoordinatorService.ListUnread:output_type -> tandem.configsync.v1.ListUnreadResponse
+	56, // 66: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
+	57, // 67: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
+	58, // 68: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
+	59, // 69: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
+	60, // 70: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
+	61, // 71: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
+	32, // 72: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	34, // 73: tandem.configsync.v1.CoordinatorService.GetSavedSnapshot:output_type -> tandem.configsync.v1.GetSavedSnapshotResponse
+	52, // [52:74] is the sub-list for method output_type
+	30, // [30:52] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
 	30, // [30:30] is the sub-list for extension extendee
 	0,  // [0:30] is the sub-list for field type_name
@@ -3076,16 +3183,16 @@ func file_tandem_configsync_v1_coordinator_service_proto_init() {
 	file_tandem_configsync_v1_stand_in_proto_init()
 	file_tandem_configsync_v1_unread_proto_init()
 	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[0].OneofWrappers = []any{}
-	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[2].OneofWrappers = []any{}
-	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15].OneofWrappers = []any{}
-	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[4].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_coordinator_service_proto_rawDesc), len(file_tandem_configsync_v1_coordinator_service_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   28,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	CoordinatorService_Lease_FullMethodName                = "/tandem.configsync.v1.CoordinatorService/Lease"
+	CoordinatorService_EndLease_FullMethodName             = "/tandem.configsync.v1.CoordinatorService/EndLease"
 	CoordinatorService_Skip_FullMethodName                 = "/tandem.configsync.v1.CoordinatorService/Skip"
 	CoordinatorService_Settle_FullMethodName               = "/tandem.configsync.v1.CoordinatorService/Settle"
 	CoordinatorService_PrepareCopy_FullMethodName          = "/tandem.configsync.v1.CoordinatorService/PrepareCopy"
@@ -54,6 +55,9 @@ type CoordinatorServiceClient interface {
 	// Lease waits for messages that no member holds, and answers once. A lease ends after 10 s at most, unless Settle
 	// reports that its message was sent.
 	Lease(ctx context.Context, in *LeaseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LeaseResponse], error)
+	// EndLease makes a waiting Lease answer at once. A caller that cancelled that call instead could miss an answer with
+	// messages, which it could then not give back.
+	EndLease(ctx context.Context, in *EndLeaseRequest, opts ...grpc.CallOption) (*EndLeaseResponse, error)
 	// Skip finishes leased messages that do not pass the caller's filter, and those that the caller has read after them.
 	// While the group's members have different filters, it passes such a message on to those that may want it.
 	Skip(ctx context.Context, in *SkipRequest, opts ...grpc.CallOption) (*SkipResponse, error)
@@ -139,6 +143,16 @@ func (c *coordinatorServiceClient) Lease(ctx context.Context, in *LeaseRequest, 
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type CoordinatorService_LeaseClient = grpc.ServerStreamingClient[LeaseResponse]
+
+func (c *coordinatorServiceClient) EndLease(ctx context.Context, in *EndLeaseRequest, opts ...grpc.CallOption) (*EndLeaseResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndLeaseResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_EndLease_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *coordinatorServiceClient) Skip(ctx context.Context, in *SkipRequest, opts ...grpc.CallOption) (*SkipResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -382,6 +396,9 @@ type CoordinatorServiceServer interface {
 	// Lease waits for messages that no member holds, and answers once. A lease ends after 10 s at most, unless Settle
 	// reports that its message was sent.
 	Lease(*LeaseRequest, grpc.ServerStreamingServer[LeaseResponse]) error
+	// EndLease makes a waiting Lease answer at once. A caller that cancelled that call instead could miss an answer with
+	// messages, which it could then not give back.
+	EndLease(context.Context, *EndLeaseRequest) (*EndLeaseResponse, error)
 	// Skip finishes leased messages that do not pass the caller's filter, and those that the caller has read after them.
 	// While the group's members have different filters, it passes such a message on to those that may want it.
 	Skip(context.Context, *SkipRequest) (*SkipResponse, error)
@@ -451,6 +468,9 @@ type UnimplementedCoordinatorServiceServer struct{}
 
 func (UnimplementedCoordinatorServiceServer) Lease(*LeaseRequest, grpc.ServerStreamingServer[LeaseResponse]) error {
 	return status.Error(codes.Unimplemented, "method Lease not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) EndLease(context.Context, *EndLeaseRequest) (*EndLeaseResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndLease not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) Skip(context.Context, *SkipRequest) (*SkipResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Skip not implemented")
@@ -543,6 +563,24 @@ func _CoordinatorService_Lease_Handler(srv interface{}, stream grpc.ServerStream
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type CoordinatorService_LeaseServer = grpc.ServerStreamingServer[LeaseResponse]
+
+func _CoordinatorService_EndLease_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndLeaseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).EndLease(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_EndLease_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).EndLease(ctx, req.(*EndLeaseRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _CoordinatorService_Skip_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SkipRequest)
@@ -879,6 +917,10 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "tandem.configsync.v1.CoordinatorService",
 	HandlerType: (*CoordinatorServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "EndLease",
+			Handler:    _CoordinatorService_EndLease_Handler,
+		},
 		{
 			MethodName: "Skip",
 			Handler:    _CoordinatorService_Skip_Handler,

@@ -163,8 +163,8 @@ func draining(stream context.Context) bool {
 	return errors.Is(context.Cause(stream), grpcx.ErrDraining)
 }
 
-// lingering returns a context that ends with a stream's, but lingerFor later when the proxy stops. Messages that are
-// leased just as their receive is cancelled are hidden for 10 s, so busy receives should end by themselves.
+// lingering returns a context that ends with a stream's, but lingerFor later when the proxy stops. So a receive
+// that has leased messages can still deliver them.
 func lingering(stream context.Context) (context.Context, func()) {
 	deadline, ok := stream.Deadline()
 	if !ok {

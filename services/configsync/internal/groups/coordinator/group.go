@@ -33,6 +33,7 @@ type group struct {
 	mu                    sync.Mutex // guards the following, with all members and subscriptions
 	members               map[string]*member
 	subs                  map[string]*subscription
+	waitersByCallID       map[uint64]*leaseCall
 	peakSubCount          int        // the highest len(subs), for lite.ShrinkMap
 	lite                  *liteGroup // nil: no member reads lite topics
 	droppedTopics         []string   // the topics whose subscriptions were dropped since the last snapshot

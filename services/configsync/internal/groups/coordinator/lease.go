@@ -88,6 +88,20 @@ func (c *Coordinator) lease(
 	return err
 }
 
+// EndLease implements CoordinatorService. A call that does not wait here is no error.
+func (c *Coordinator) EndLease(
+	_ context.Context, req *configsyncv1.EndLeaseRequest,
+) (*configsyncv1.EndLeaseResponse, error) {
+	if s := c.session.Load(); s != nil {
+		s.withGroup(req.GetGroup(), func(g *group) {
+			if w := g.waitersByCallID[req.GetCallId()]; w != nil {
+				w.wake()
+			}
+		})
+	}
+	return &configsyncv1.EndLeaseResponse{}, nil
+}
+
 // leaseOrWait leases the available messages, or puts the call into the wait queue.
 func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseRequest) (w *leaseCall, err error) {
 	if req.GetLite() {
@@ -151,6 +165,12 @@ func (w *leaseCall) enqueue() error {
 			in.byAttemptID = map[uint64]*leaseCall{}
 		}
 		in.byAttemptID[w.lease.AttemptID] = w
+	}
+	if id := w.req.GetCallId(); id != 0 {
+		if in.group.waitersByCallID == nil {
+			in.group.waitersByCallID = map[uint64]*leaseCall{}
+		}
+		in.group.waitersByCallID[id] = w
 	}
 	if lg := w.lite.group; lg != nil {
 		lg.memberWaiters[w.lite.member] = append(lg.memberWaiters[w.lite.member], w)
@@ -310,6 +330,7 @@ func (w *leaseCall) wake() {
 		lg.removeWaiter(w)
 	}
 	delete(in.byAttemptID, w.lease.AttemptID)
+	delete(in.group.waitersByCallID, w.req.GetCallId())
 	in.group.session.usage.waiters.Add(-1)
 	close(w.woken)
 }
