@@ -300,3 +300,18 @@ func TestAnIsolatedProxySendsANewProducerOnAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// The proxies prefer the slave with the lower id. If its disk hangs, they must go on to the other one.
+func TestConsumersLeaveASlaveWhoseDiskHangs(t *testing.T) {
+	onStage(t, "3", world.Brokers, func(s *stage) {
+		hanging, sound := s.slaves[0], s.slaves[1]
+		s.check(topicChange.make(s))
+		s.await("the first message is confirmed", func() bool { return s.store("<first>") })
+		s.consume(sound, "running", "<first>")
+		s.await("the backlog is confirmed", func() bool { return s.store("<backlog>") })
+		time.Sleep(3 * time.Second) // Both slaves get the same snapshot.
+		defer hanging.Services[0].HangDisk()()
+		s.master.PowerOff(memfs.OnlySynced)
+		s.consume(sound, "running", "<backlog>")
+	})
+}

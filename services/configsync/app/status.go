@@ -39,7 +39,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		Watchers: a.sync.WatchStreamCount(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		ExpiringCertificates: a.certs.ExpiringCerts(),
-		StandIn:              a.groups.ActingMasterStatus(), LogId: a.logID.Get(),
+		StandIn:              a.groups.OfferAsActingMaster(), LogId: a.logID.Get(),
 		Unfollowed: st.Writable && !a.sync.HasFollowers(), KeepsAccounts: a.accounts.OwnsAccounts(),
 		CoordinatorStarting: st.Writable && !a.groups.IsReadyForHandover(), Drill: a.cfg.Drill,
 	}

@@ -34,6 +34,8 @@ const (
 	offsetsWait = 15 * time.Second
 	// linkWait is for how long a storage that has got a new epoch counts as following, before it reports its link.
 	linkWait = time.Second
+	// actingStartLimit is how long a node may take to begin acting as master before it leaves that to other nodes.
+	actingStartLimit = 5 * time.Second
 	// actingCheckInterval is how often an acting master checks whether a master has returned.
 	actingCheckInterval = 50 * time.Millisecond
 )
@@ -96,6 +98,15 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 	return status
 }
 
+// OfferAsActingMaster is ActingMasterStatus for the callers that choose among the slaves. It is nil while the node does
+// not get its session started, as with a disk that hangs, so that they go to another slave.
+func (c *Coordinator) OfferAsActingMaster() *configsyncv1.StandIn {
+	if asked := c.askedToActAt.Load(); asked != nil && c.session.Load() == nil && time.Since(*asked) > actingStartLimit {
+		return nil
+	}
+	return c.ActingMasterStatus()
+}
+
 // savedOffsetsFitLog reports whether an acting master can tell how far the saved offsets count in the node's log.
 func (c *Coordinator) savedOffsetsFitLog(role storageclient.Role) bool {
 	saved, epoch := c.opts.Tables.Snapshot(entry.ConsumerOffsets).Version().Epoch, role.LogHistory.Last().Epoch
@@ -126,6 +137,7 @@ func (c *Coordinator) epochMismatchAge(epoch int64) time.Duration {
 
 // actAsMaster serves consumers until there is a master or ctx ends. An error is a failure of the disk.
 func (c *Coordinator) actAsMaster(ctx context.Context) error {
+	defer c.askedToActAt.Store(nil)
 	status := c.ActingMasterStatus()
 	if status == nil {
 		return nil

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc/metadata"
 
@@ -96,6 +97,7 @@ func (c *Coordinator) servingSession(ctx context.Context) (*session, error) {
 	if c.ActingMasterStatus() == nil || isBackgroundCall(ctx) {
 		return nil, err
 	}
+	c.askedToActAt.CompareAndSwap(nil, new(time.Now()))
 	c.actAsMasterWakeup.Send()
 	return nil, errStartingOrStopping
 }
