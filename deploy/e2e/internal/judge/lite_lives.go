@@ -55,6 +55,15 @@ func (h *History) hasLateSubscriber(m *message, r *seenRecord, seen time.Time) b
 	})
 }
 
+// expiredAtLoser reports whether an unread lite message has rightly expired by a record that a promotion has lost. The
+// offsets of the lite topic's next life may then pass it. See "Expiry" in deploy/docs/guides/lite-topics.md.
+func (h *History) expiredAtLoser(m *message) bool {
+	return h.expiredRightly(m) && slices.ContainsFunc(m.queued(), func(r *seenRecord) bool {
+		expiry := h.expiryOf(r)
+		return expiry != nil && h.isLost(expiry)
+	})
+}
+
 // expiredRightly reports whether the lite topic of an unread message has expired, and was allowed to. That takes a
 // pause of the producer, and a group that has neither an offset nor a subscription there.
 func (h *History) expiredRightly(m *message) bool {

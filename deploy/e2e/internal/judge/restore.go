@@ -196,7 +196,7 @@ func (h *History) LackedByRestores() (all []Finding) {
 		// A move also passes a message whose listener still works, and succeeds only after the tables were copied.
 		passes := func(move liteMove) bool { return move.from.Before(s.tables) && h.mayPass(move, s.message) }
 		passed := h.passedByReset(s.message) || slices.ContainsFunc(h.movesOf(s.message), passes)
-		if !s.lostUnguardedRetry() && !passed && !h.deletedWithTopic(s.message) {
+		if !s.lostUnguardedRetry() && !passed && !h.deletedWithTopic(s.message) && !h.expiredAtLoser(s.message) {
 			all = append(all, s.finding)
 		}
 	}

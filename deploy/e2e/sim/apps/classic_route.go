@@ -102,8 +102,11 @@ func (c *classicClient) askNameServer(ctx context.Context, topic string) (p pack
 				break
 			}
 		}
-		if err == nil && len(c.topics) >= len(c.nameServers) && c.o.Harmed(p.peer) && c.dependsOnHarmed() {
-			c.away(routeInterval) // it asks there in each round, so an isolated proxy must take itself for the last one
+		// An isolated proxy must take itself for the last one of a client that asks there in each round, or that works
+		// there. In GRPC.md, see "Who can stay at an isolated proxy".
+		asksInEachRound := len(c.topics) >= len(c.nameServers)
+		if err == nil && c.o.Harmed(p.peer) && (asksInEachRound && c.dependsOnHarmed() || c.worksAt(p.peer)) {
+			c.away(routeInterval)
 		}
 		return p, err
 	}
@@ -142,6 +145,11 @@ func (c *classicClient) dependsOnHarmed() bool {
 	brokers := c.brokerAddresses()
 	return len(brokers) == 0 ||
 		slices.ContainsFunc(brokers, func(byID map[string]string) bool { return c.o.Harmed(byID[masterID]) })
+}
+
+// worksAt reports whether the client's route names a proxy.
+func (c *classicClient) worksAt(proxy string) bool {
+	return slices.ContainsFunc(c.brokerAddresses(), func(byID map[string]string) bool { return byID[masterID] == proxy })
 }
 
 // readRoute keeps the old route after a failure. Like both clients, it takes addresses only from a route that differs
