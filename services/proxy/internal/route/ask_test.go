@@ -107,3 +107,38 @@ func TestARouteAsksForTheRestrictionOnlyAfterAChangeOfTheTable(t *testing.T) {
 		}
 	})
 }
+
+func TestOneLookupRefreshesAllTopicsOfAnUnchangedTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, _ := heldCluster(t, 1)
+		b := c.brokers[0]
+		var lookups, version atomic.Int32
+		b.topicCache.versions = &b.topicsHistory
+		b.topicCache.fetch = func(_ context.Context, name string) (*config.Topic, error) {
+			lookups.Add(1)
+			b.topicsHistory.observe(&config.Version{Counter: int64(version.Load())})
+			return &config.Topic{Name: name, ReadQueues: version.Load()}, nil
+		}
+		names := []string{"a", "b", "c"}
+		useAll := func() (asked int32) {
+			<-time.After(refreshAge)
+			for _, name := range names {
+				b.topicCache.getWithState(t.Context(), name, recentlyCached)
+				synctest.Wait()
+			}
+			return lookups.Swap(0)
+		}
+		useAll()
+		useAll() // The version vouches only for lookups that began after it was first seen.
+		if asked := useAll(); asked != 1 {
+			t.Errorf("an unchanged table takes %d lookups, want 1", asked)
+		}
+		version.Store(1)
+		useAll()
+		for _, name := range names {
+			if got := b.topicCache.peek(name).value; got.GetReadQueues() != 1 {
+				t.Errorf("after a change, the cache has %v", got)
+			}
+		}
+	})
+}

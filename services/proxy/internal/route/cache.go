@@ -36,6 +36,8 @@ type cache[E any] struct {
 	// fetch may return an entry together with errStale. The cache takes it only for lack of a better one.
 	fetch           fetchFunc[E]
 	runInBackground func(func(context.Context))
+	// versions lets the lookup of one name refresh all entries while the table does not change.
+	versions *versionHistory // may be nil
 
 	changeCount atomic.Uint64 // It counts the lookups that have changed a cached value.
 
@@ -65,6 +67,13 @@ func (c *cache[E]) peekAndStartRefresh(name string, now time.Time, maxAge time.D
 	e, there := c.entries[name]
 	if e.runningLookup != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
 		return e
+	}
+	if c.versions != nil && maxAge > 0 && e.value != nil && e.err == nil {
+		if until := c.versions.unchangedUntil(e.lookedUpAt); now.Sub(until) < maxAge {
+			e.lookedUpAt = until
+			c.entries[name] = e
+			return e
+		}
 	}
 	if c.entries == nil {
 		c.entries = map[string]cached[E]{}

@@ -243,6 +243,7 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 	}
 	b.health.storageBeats, b.health.configSyncBeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
 	b.topicCache.fetch, b.topicCache.runInBackground = observed(&b.responsiveness, b.fetchTopic), c.runInBackground
+	b.topicCache.versions = &b.topicsHistory
 	b.groupCache.fetch, b.groupCache.runInBackground = observed(&b.responsiveness, tables.Groups().Get), c.runInBackground
 	return b, nil
 }

@@ -116,11 +116,19 @@ func (h *versionHistory) observe(v *config.Version) {
 	}
 }
 
-// isUnchangedSince reports whether the table has had the same version from a time until a moment ago.
-func (h *versionHistory) isUnchangedSince(at time.Time) bool {
+// unchangedUntil returns until when the table is known to have had the version of a time, or else the zero time.
+func (h *versionHistory) unchangedUntil(at time.Time) time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.version != nil && at.After(h.firstSeen) && time.Since(h.lastSeen) < versionLife
+	if h.version == nil || !at.After(h.firstSeen) {
+		return time.Time{}
+	}
+	return h.lastSeen
+}
+
+// isUnchangedSince reports whether the table has had the same version from a time until a moment ago.
+func (h *versionHistory) isUnchangedSince(at time.Time) bool {
+	return time.Since(h.unchangedUntil(at)) < versionLife
 }
 
 // fetchTopicsVersion returns the version of the broker group's topic table, and records it.

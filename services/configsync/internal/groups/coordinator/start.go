@@ -215,12 +215,10 @@ func (s *session) startOffsetsIn(
 		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
 	}
 	var old storageclient.BoundsByTopic
-	if dependsOnAge := start != earliest && start != latest && start != localFirst; dependsOnAge && len(ends[topic]) > 0 {
-		log, err := s.opts.Storage.LogState(ctx)
-		if err == nil && log.ReadableOffset > recentBytes {
-			old, err = s.listBounds(ctx, topic, queue, log.ReadableOffset-recentBytes)
-		}
-		if err != nil {
+	dependsOnAge := start != earliest && start != latest && start != localFirst
+	if recent := s.opts.StorageRole().ReadableOffset - recentBytes; dependsOnAge && len(ends[topic]) > 0 && recent > 0 {
+		var err error
+		if old, err = s.listBounds(ctx, topic, queue, recent); err != nil {
 			return nil, storageError(err)
 		}
 	}

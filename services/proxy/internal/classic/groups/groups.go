@@ -112,8 +112,10 @@ func (s *Service) applyHeartbeat(
 		return nil, nil, transport.ErrBusy
 	}
 	now := time.Now()
+	affectsPulls := !c.hasRecentHeartbeat(now)
 	for name, p := range c.memberships {
 		before, m := p.member, members[name]
+		affectsPulls = affectsPulls || !before.pullsLike(m)
 		if m == nil && (before != nil || now.Before(p.unidentified.heartbeatDeadline)) {
 			left = append(left, name)
 		}
@@ -130,7 +132,9 @@ func (s *Service) applyHeartbeat(
 		time.AfterFunc(time.Second, func() { c.NotifyRebalance(name) })
 	}
 	c.heartbeatAt = now
-	c.pulls.WakePulls()
+	if affectsPulls { // A Java consumer that starts sends a heartbeat for each topic, and may have thousands of pulls.
+		c.pulls.WakePulls()
+	}
 	return joined, left, nil
 }
 

@@ -127,3 +127,36 @@ func TestQueuesAreDividedAsClientsDo(t *testing.T) {
 		}
 	}
 }
+
+// countedPulls counts how often the pulls of a connection are woken.
+type countedPulls struct {
+	Pulls
+	wakeups int
+}
+
+func (p *countedPulls) WakePulls() { p.wakeups++ }
+
+func TestAHeartbeatWakesPullsOnlyIfItChangesThem(t *testing.T) {
+	s, b := newTestService()
+	c, pulls := newTestConn(s, b), new(countedPulls)
+	c.SetPulls(pulls)
+	for i, step := range []struct {
+		expression, kind string
+		wakes            bool
+	}{
+		{"a", "TAG", true}, {"a", "TAG", false}, {"b", "TAG", true}, {"b = 1", "SQL92", true}, {"b = 1", "SQL92", true},
+	} {
+		sub := wire.NewSubscription(step.expression, step.kind)
+		sub.Version, pulls.wakeups = int64(i), 0
+		m := &Member{
+			Puller:        &configsyncv1.Puller{ClientId: "a", Broadcasting: true},
+			subscriptions: map[string]*wire.Subscription{"T": sub},
+		}
+		if _, _, err := s.applyHeartbeat(c, int32(i), map[string]*Member{"G": m}); err != nil {
+			t.Fatal(err)
+		}
+		if woken := pulls.wakeups > 0; woken != step.wakes {
+			t.Errorf("heartbeat %d wakes the pulls: %v, want %v", i, woken, step.wakes)
+		}
+	}
+}

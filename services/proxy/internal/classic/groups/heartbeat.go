@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
@@ -47,9 +49,12 @@ type consumerData struct {
 	Subscriptions                               jsonList[subscriptionData] `json:"subscriptionDataSet"`
 }
 
+// subscriptionData has the usual spelling of its fields, which is found much sooner than another one.
 type subscriptionData struct {
-	Topic, SubString, ExpressionType string
-	SubVersion                       json.Number
+	Topic          string      `json:"topic"`
+	SubString      string      `json:"subString"`
+	ExpressionType string      `json:"expressionType"`
+	SubVersion     json.Number `json:"subVersion"`
 }
 
 // jsonList is a JSON array. It may be written as {} if it is empty, because Lua has one type for arrays and objects.
@@ -96,7 +101,8 @@ func parseHeartbeat(r *requests.Request) (data heartbeatData, members map[string
 }
 
 func newMember(r *requests.Request, id string, c consumerData) *Member {
-	m := &Member{caller: r.Caller, subscriptions: map[string]*wire.Subscription{}, Puller: &configsyncv1.Puller{
+	subscriptions := make(map[string]*wire.Subscription, len(c.Subscriptions))
+	m := &Member{caller: r.Caller, subscriptions: subscriptions, Puller: &configsyncv1.Puller{
 		ClientId: id, Address: r.Conn.RemoteAddrText, Language: r.Language.String(), Version: r.Version,
 		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
 		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: FromLast,
@@ -125,6 +131,16 @@ func newMember(r *requests.Request, id string, c consumerData) *Member {
 		}
 	}
 	return m
+}
+
+// pullsLike reports whether both members exist, and their pulls are treated alike. Only a pull with an SQL filter waits
+// for the version of its subscription.
+func (m *Member) pullsLike(other *Member) bool {
+	isSameFilter := func(a, b *wire.Subscription) bool {
+		return a.Expression == b.Expression && a.IsSQL == b.IsSQL && (!a.IsSQL || a.Version == b.Version)
+	}
+	return m != nil && other != nil && proto.Equal(m.Puller, other.Puller) &&
+		maps.EqualFunc(m.subscriptions, other.subscriptions, isSameFilter)
 }
 
 // memorySize estimates what a member holds, with its parsed filters, in bytes.
@@ -234,7 +250,7 @@ func permittedSubscriptions(r *requests.Request, c consumerData) (_ consumerData
 		return c, false
 	}
 	all := c.Subscriptions
-	c.Subscriptions = nil
+	c.Subscriptions = all[:0]
 	for _, sub := range all {
 		if r.Caller.Check(access.RightForTopic(rights.Sub, sub.Topic)) == nil {
 			c.Subscriptions = append(c.Subscriptions, sub)

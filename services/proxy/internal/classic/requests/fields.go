@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"math"
 	"strconv"
 	"unicode/utf8"
@@ -73,6 +74,9 @@ func (r *Request) ReadableTopicField(name string) string {
 	return r.Field(name)
 }
 
+// bodyOptions accept what encoding/json does, but without a pass that validates the whole text first.
+var bodyOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
+
 // DecodeBody reads a body of JSON.
 func (r *Request) DecodeBody(into any) {
 	values := bytes.Count(r.Body, []byte("{")) + bytes.Count(r.Body, []byte(","))
@@ -80,7 +84,7 @@ func (r *Request) DecodeBody(into any) {
 		r.RecordErr(err)
 		return
 	}
-	if err := json.Unmarshal(r.Body, into); err != nil {
+	if err := jsonv2.Unmarshal(r.Body, into, bodyOptions); err != nil {
 		r.RecordErr(errdefs.Invalid("body", "is not the JSON of this request: %v", err))
 	}
 }
