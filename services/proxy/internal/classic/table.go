@@ -40,7 +40,7 @@ var routeRight = requests.Right{
 }
 
 // brokerData returns a broker group's route entry for the client of a request.
-func brokerData(ctx context.Context, r *requests.Request, b *brokers.Broker) map[string]any {
+func brokerData(ctx context.Context, r *requests.Request, b *brokers.Broker) wire.BrokerData {
 	return connOf(r).routes.BrokerData(ctx, r, b)
 }
 

@@ -25,7 +25,7 @@ func (b *Broker) fetchTopic(ctx context.Context, name string) (*config.Topic, er
 		b.topicsHistory.observe(found.Version)
 	case found.Copy && isSlaveAnswerStale(found, b.topicsVersion.Load(), b.topicCache.hasValue(name)):
 		return found.Topic, errStale
-	default:
+	case found.Copy:
 		b.topicsHistory.observe(nil) // The master's version does not vouch for a slave's answer.
 	}
 	return found.Topic, nil

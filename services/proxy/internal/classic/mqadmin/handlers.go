@@ -20,7 +20,7 @@ type Options struct {
 	// PulledOffsets returns how far the classic consumers of a group, at all proxies, have pulled each queue.
 	PulledOffsets func(ctx context.Context, group string) map[wire.MessageQueue]int64
 	// BrokerData returns a broker group's route entry for the client of a request.
-	BrokerData func(context.Context, *requests.Request, *brokers.Broker) map[string]any
+	BrokerData func(context.Context, *requests.Request, *brokers.Broker) wire.BrokerData
 }
 
 // Handlers answers the requests of tools. Its methods may be called concurrently.

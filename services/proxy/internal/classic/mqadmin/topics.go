@@ -210,12 +210,18 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 			return answer{}, err
 		}
 		for id := range int32(len(lasts)) {
-			table.Add(b.MessageQueue(topic, id),
-				object{"minOffset": ends[id].min, "maxOffset": ends[id].max, "lastUpdateTimestamp": times[id]})
+			table.Add(b.MessageQueue(topic, id), queueStatus{times[id], ends[id].max, ends[id].min})
 		}
 	}
 	tps, err := meanMessageRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
 	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
+}
+
+// queueStatus is RocketMQ's TopicOffset.
+type queueStatus struct {
+	LastUpdateTimestamp int64 `json:"lastUpdateTimestamp"`
+	MaxOffset           int64 `json:"maxOffset"`
+	MinOffset           int64 `json:"minOffset"`
 }
 
 // offsetRange are the first and the next offset of a queue.

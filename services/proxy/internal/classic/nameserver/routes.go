@@ -61,7 +61,7 @@ func (c *Conn) QueryRoute(ctx context.Context, r *requests.Request) (wire.Answer
 		c.routeUnknownAt.Store(time.Now())
 		return wire.Answer{}, err
 	}
-	var brokerDatas, queues []wire.Object
+	var body wire.Route
 	for _, b := range s.brokers {
 		entry, perm := fallback, fallback.GetPerm()
 		if data, there := t.QueuesAt(b.Broker); there {
@@ -70,16 +70,14 @@ func (c *Conn) QueryRoute(ctx context.Context, r *requests.Request) (wire.Answer
 			continue
 		}
 		if entry != nil {
-			brokerDatas = append(brokerDatas, c.BrokerData(ctx, r, b))
-			queues = append(queues, wire.Object{
-				"brokerName": b.Name, "perm": perm, "topicSysFlag": entry.GetSysFlag(),
-				"readQueueNums": config.ServedQueues(entry), "writeQueueNums": entry.GetWriteQueues(),
+			body.BrokerDatas = append(body.BrokerDatas, c.BrokerData(ctx, r, b))
+			body.QueueDatas = append(body.QueueDatas, wire.QueueData{
+				BrokerName: b.Name, Perm: perm, TopicSysFlag: entry.GetSysFlag(),
+				ReadQueueNums: config.ServedQueues(entry), WriteQueueNums: entry.GetWriteQueues(),
 			})
 		}
 	}
-	return BrokerDataAnswer(r, wire.Object{
-		"brokerDatas": brokerDatas, "filterServerTable": wire.Object{}, "queueDatas": queues,
-	})
+	return BrokerDataAnswer(r, &body)
 }
 
 // firstStandardJSONVersion is RocketMQ 4.9.4.
@@ -87,7 +85,7 @@ const firstStandardJSONVersion = 401
 
 // BrokerDataAnswer is JSONAnswer for a body with results of BrokerData. Like a name server, it gives older clients the
 // broker ids without quotes: the Lua client of APISIX looks for the master under the number 0.
-func BrokerDataAnswer(r *requests.Request, body map[string]any) (wire.Answer, error) {
+func BrokerDataAnswer(r *requests.Request, body any) (wire.Answer, error) {
 	a, err := wire.JSONAnswer(body)
 	if r.Version < firstStandardJSONVersion && !strings.EqualFold(r.Field("acceptStandardJsonOnly"), "true") {
 		a.Body = bytes.ReplaceAll(a.Body, []byte(`"brokerAddrs":{"0":`), []byte(`"brokerAddrs":{0:`))
@@ -156,11 +154,10 @@ func topicWithQueues(n, perm int32) *config.Topic {
 
 // BrokerData returns a broker group's route entry, with one proxy as master and no slaves: the Go client gives up its
 // heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
-func (c *Conn) BrokerData(ctx context.Context, r *requests.Request, b *brokers.Broker) map[string]any {
-	return wire.Object{
-		"brokerAddrs": wire.Object{"0": c.routeAddress(ctx, r, b)}, "brokerName": b.Name,
-		"cluster":            c.Env.Core.ClusterName(),
-		"enableActingMaster": false, // the Rust client demands the field
+func (c *Conn) BrokerData(ctx context.Context, r *requests.Request, b *brokers.Broker) wire.BrokerData {
+	return wire.BrokerData{
+		BrokerAddrs: wire.BrokerAddresses{Master: c.routeAddress(ctx, r, b)},
+		BrokerName:  b.Name, Cluster: c.Env.Core.ClusterName(),
 	}
 }
 
