@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
@@ -69,4 +70,24 @@ func TestAClassicGroupThatIsNewInAnOutageCostsNoLookupForEachPull(t *testing.T) 
 			t.Errorf("100 pulls have made %d lookups", lookups.Load())
 		}
 	})
+}
+
+func TestTheFirstRoutesOfAProxyAwaitASlowBrokerGroup(t *testing.T) {
+	for delay, want := range map[time.Duration]int{time.Second: 2, time.Minute: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c, _, _ := heldCluster(t, 2)
+			began := time.Now()
+			for i, b := range c.brokers {
+				b.topicCache.fetch = observed(&b.responsiveness, func(ctx context.Context, name string) (*config.Topic, error) {
+					backoff.Sleep(ctx, time.Until(began.Add(time.Duration(i)*delay)))
+					return &config.Topic{Name: name, ReadQueues: 1}, ctx.Err()
+				})
+			}
+			topic, err := c.TopicForClassicRoute(t.Context(), "t")
+			if took := time.Since(began); err != nil || len(topic.QueueDatas) != want || took > 2*time.Second {
+				t.Errorf("with a delay of %v, the route has %d broker groups after %v: %v", delay, len(topic.QueueDatas), took, err)
+			}
+			<-time.After(2 * lookupTimeout) // The lookups end.
+		})
+	}
 }

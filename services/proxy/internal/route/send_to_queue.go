@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 )
 
@@ -45,8 +46,21 @@ func (c *Cluster) CurrentTopic(ctx context.Context, name string) (Topic, error) 
 }
 
 // TopicForClassicRoute is like CurrentTopic, but what it has from a far broker group may be a moment old.
+//
+// A proxy that has just started waits longer for the broker groups that have not answered yet. A consumer would keep a
+// route without them for 30 s, and divide the queues unlike the other members of its group.
 func (c *Cluster) TopicForClassicRoute(ctx context.Context, name string) (Topic, error) {
-	return c.findTopic(ctx, name, freshIfNear)
+	const firstAnswerWait = 1500 * time.Millisecond // With ShortTimeout, that leaves a third of a client's time.
+	mayAnswerSoon := func(b *Broker) bool {
+		return !b.topicCache.peek(rocketmq.TopicWiped).everFetched && !b.responsiveness.isSilentFor(hopelessSilence)
+	}
+	t, err := c.findTopic(ctx, name, freshIfNear)
+	if err != nil || t.incompleteErr == nil || !slices.ContainsFunc(t.unansweredBrokers, mayAnswerSoon) {
+		return t, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, firstAnswerWait)
+	defer cancel()
+	return c.findTopic(ctx, name, alwaysFresh)
 }
 
 // IsMissingAt reports whether a broker group has just answered that it lacks the topic.
