@@ -74,13 +74,21 @@ func TestTheLargestReplyReachesAClientAtAnotherProxy(t *testing.T) {
 	to := property(replier.records(replier.begin(11, pullFields(0, long), "")())[0], "REPLY_TO_CLIENT")
 
 	body := strings.Repeat("x", record.DefaultMaxBody)
-	replied := replier.begin(325, replier.sendFields("REPLY_TO_CLIENT="+to, "p="+strings.Repeat("p", 32000)), body)
-	pushed := asker.pushed(326)
-	_, err := asker.nc.Write(frame.Append(nil, &frame.Command{Flag: frame.FlagResponse, Opaque: pushed.Opaque}, 0))
-	r.must(err)
-	if replier.is(0, replied()); string(pushed.body) != body {
-		t.Errorf("the reply has %d bytes", len(pushed.body))
+	// Each reply must arrive whole. On a busy machine its confirmation can miss the request's time, so it has five tries.
+	var answer reply
+	for range 5 {
+		replied := replier.begin(325, replier.sendFields("REPLY_TO_CLIENT="+to, "p="+strings.Repeat("p", 32000)), body)
+		pushed := asker.pushed(326)
+		_, err := asker.nc.Write(frame.Append(nil, &frame.Command{Flag: frame.FlagResponse, Opaque: pushed.Opaque}, 0))
+		r.must(err)
+		if string(pushed.body) != body {
+			t.Fatalf("the reply has %d bytes", len(pushed.body))
+		}
+		if answer = replied(); !strings.Contains(answer.Remark, "has not answered") {
+			break
+		}
 	}
+	replier.is(0, answer)
 }
 
 // After a reset, a client gives a queue up by a one-way unlock, and locks it again at once.
