@@ -4,21 +4,39 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 )
 
+// reconnectTime is how long a proxy may need to find the nodes when its network has returned.
+const reconnectTime = 2 * time.Second
+
+// machineNamed returns the machine of an address, or nil if that machine was replaced.
+func (r *run) machineNamed(addr string) *world.Machine {
+	host, _, _ := strings.Cut(addr, ":")
+	for _, m := range r.world.Machines {
+		if m.Name == host || m.IP().String() == host {
+			return m
+		}
+	}
+	return nil
+}
+
 // isHarmed reports whether a fault lasts at the machine that an address names.
 func (r *run) isHarmed(addr string) bool {
-	host, _, _ := strings.Cut(addr, ":")
-	i := slices.IndexFunc(r.world.Machines, func(m *world.Machine) bool {
-		return m.Name == host || m.IP().String() == host
-	})
+	m := r.machineNamed(addr)
 	defer r.now.lock()()
-	return i < 0 || r.now.harmed(r.world.Machines[i]) // an unknown address belongs to a machine that was replaced
+	return m == nil || r.now.harmed(m)
+}
+
+// hasJustReturned reports whether a fault of the machine that an address names has just ended.
+func (r *run) hasJustReturned(addr string) bool {
+	m := r.machineNamed(addr)
+	defer r.now.lock()()
+	return !r.now.harmed(m) && time.Since(r.now.touched[m]) < reconnectTime
 }
 
 // operatorCases say what the operator does to running applications in a run.

@@ -18,6 +18,8 @@ const (
 	offsetTime = 5 * time.Second
 	// requestTime is the timeout of a client's request, and a consumer's pause after a failure.
 	requestTime = 3 * time.Second
+	// pullHoldTime is the longest time for which a classic consumer lets its pull wait.
+	pullHoldTime = 20 * time.Second
 	// rebalanceTime is how often classic consumers divide their queues, and renew their locks.
 	rebalanceTime = 20 * time.Second
 	// Lite consumers go on liteTime after a master's crash, and unreportedTime after one that has taken a proxy too.
@@ -48,6 +50,8 @@ type impact struct {
 	down []*world.Group
 	// The machines had a master, a proxy, and a proxy that the routes of classic clients may name.
 	master, proxy, routed bool
+	// heldPulls says that a former master's proxy has fallen silent while it may hold pulls that came by an old route.
+	heldPulls bool
 	// misnamed says that the nodes of a pair run and cannot find each other, so the slave serves beside its master.
 	misnamed bool
 	// outnumbered says that a running master has lost its slaves, which stand in when they return and cannot follow it.
@@ -65,7 +69,11 @@ func (e *episode) impactOf(how departure, machines ...*world.Machine) impact {
 		gone[m] = true
 	}
 	for _, g := range e.world.Groups {
-		master := gone[e.now.viewOf(g).master]
+		v := e.now.viewOf(g)
+		master := gone[v.master]
+		if how == fallsSilent && gone[v.previous] && slices.Contains(e.world.Proxies, v.previous) {
+			cost.heldPulls = cost.heldPulls || time.Since(v.since) < classicMoveTime+pullHoldTime
+		}
 		if master {
 			cost.master, cost.elections[g] = true, 1
 		}
@@ -153,7 +161,7 @@ func (i impact) waits(s apps.Stream) time.Duration {
 
 func (i impact) classicWaits(ordered bool) time.Duration {
 	waits := i.search(true)
-	if i.routed && i.how == fallsSilent { // The last pull by the old route gets no answer.
+	if i.routed && i.how == fallsSilent || i.heldPulls { // The last pull by the old route gets no answer.
 		waits += pullTime
 	}
 	if i.membersChange || ordered && waits > 0 {

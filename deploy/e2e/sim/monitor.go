@@ -175,7 +175,7 @@ func (v *view) update(g *world.Group, b admin.BrokerStatus) {
 		v.aloneSince = time.Now()
 	}
 	if v.serves && master != v.master {
-		v.master, v.since = master, time.Now()
+		v.previous, v.master, v.since = v.master, master, time.Now()
 	}
 	answering := slices.DeleteFunc(slices.Clone(b.Storages), func(n admin.StorageStatus) bool { return n.Err != nil })
 	for _, n := range answering {

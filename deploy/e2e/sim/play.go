@@ -24,6 +24,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 )
 
+// nearStartTime is enough for a producer in a near run to connect and to get its route.
+const nearStartTime = 50 * time.Millisecond
+
 // Options say what a run plays.
 type Options struct {
 	Seed     uint64
@@ -175,9 +178,10 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.applyConditions()
 	r.apps = apps.New(apps.Options{
 		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: r.addressList(), Harmed: r.isHarmed,
+		JustReturned: r.hasJustReturned, StartTime: nearStartTime + r.requestDelay(),
 		History: r.history, SlowConsumer: r.world.Retention.Removes() && !o.Ordinary, Absences: r.fallsBehind(),
 		Dice: rand.New(rand.NewPCG(^o.Seed, stream.Sum64())), SecondLiteGroup: r.cases.secondLiteGroup,
-		StartTime: r.requestDelay(), Ordinary: o.Ordinary, Rollouts: r.hasStep(filterStep), Log: r.log,
+		Ordinary: o.Ordinary, Rollouts: r.hasStep(filterStep), Log: r.log,
 		NoPoison: o.Ordinary && r.world.Retention.Removes() && o.Seed%2 == 1,
 	})
 	return r, r.connectOperator(ctx)

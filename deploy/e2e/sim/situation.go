@@ -33,6 +33,7 @@ func (s machineSet) count(among []*world.Machine) (n int) {
 // view is what the monitor has last seen of a broker group.
 type view struct {
 	master     *world.Machine // the last one that there was
+	previous   *world.Machine // the master before that one; may be nil
 	rival      *world.Machine // a writable master below the highest epoch that the group has had
 	serves     bool           // it is the master still
 	aloneSince time.Time      // zero: it does not confirm alone

@@ -65,6 +65,8 @@ type Options struct {
 	Proxies []string
 	// Harmed reports whether the machine of an address has a fault. It decides what is excused, and steers no client.
 	Harmed func(addr string) bool
+	// JustReturned reports, for the same purpose, whether such a fault has ended a moment ago.
+	JustReturned func(addr string) bool
 	// Dice choose the habits of the applications.
 	Dice    *rand.Rand
 	History *judge.History

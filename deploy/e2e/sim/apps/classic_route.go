@@ -172,6 +172,11 @@ func (c *classicClient) readRoute(ctx context.Context, topic string) {
 		c.brokers[b.BrokerName] = b.BrokerAddrs
 		if host, _, _ := strings.Cut(b.BrokerAddrs[masterID], ":"); !strings.HasPrefix(p.peer, host+":") {
 			c.count("routes to another proxy")
+		} else if !c.consumes && c.o.JustReturned(p.peer) {
+			// The proxy is still isolated for a moment. In GRPC.md, see "Who can stay at an isolated proxy".
+			c.o.History.Allow(judge.Allowance{
+				Step: "a route to an isolated proxy", Topic: topic, At: time.Now(), Sends: requestTimeout,
+			})
 		}
 	}
 }
