@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
@@ -91,14 +92,19 @@ type leaseAnswer struct {
 	err  error
 }
 
-// endLease asks for the answer to the call of Lease that has this context, and cancels that call if none comes.
+// endLease asks for the answer to the call of Lease that has this context, and cancels that call if the node
+// cannot be asked or no answer comes.
 func endLease(lasting context.Context, cancel context.CancelFunc, n *node, req *configsyncv1.LeaseRequest) {
 	defer cancel()
 	ctx, stop := context.WithTimeout(lasting, lateAnswerWait)
 	defer stop()
-	// If this fails, the other call only waits longer.
-	_, _ = n.service.EndLease(ctx, &configsyncv1.EndLeaseRequest{Group: req.GetGroup(), CallId: req.GetCallId()})
-	<-ctx.Done()
+	end := &configsyncv1.EndLeaseRequest{Group: req.GetGroup(), CallId: req.GetCallId()}
+	// It is repeated, because it has no effect until the other call has begun to wait.
+	for pause := (backoff.Backoff{Min: 100 * time.Millisecond, Max: time.Second}); ; {
+		if _, err := n.service.EndLease(ctx, end); err != nil || !pause.Wait(ctx) {
+			return
+		}
+	}
 }
 
 // returnLease gives back all messages of a lease that nobody waits for. It works while the client closes.

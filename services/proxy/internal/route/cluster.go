@@ -249,13 +249,13 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 }
 
 // Close ends the lookups and closes all connections.
-func (c *Cluster) Close() (err error) {
+func (c *Cluster) Close() error {
 	c.stopLookups()
-	for _, b := range c.brokers {
+	errs := DoAll(c.brokers, func(b *Broker) error { // Each may wait for its coordinator.
 		b.Appender.Close()
-		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.configSync.Close())
-	}
-	return errors.Join(err, c.configSyncConns.Close())
+		return errors.Join(b.Coordinator.Close(), b.storage.Close(), b.configSync.Close())
+	})
+	return errors.Join(append(errs, c.configSyncConns.Close())...)
 }
 
 // Brokers returns all broker groups. The caller must not change the list.

@@ -132,7 +132,7 @@ func (s *Service) applyHeartbeat(
 		time.AfterFunc(time.Second, func() { c.NotifyRebalance(name) })
 	}
 	c.heartbeatAt = now
-	if affectsPulls { // A Java consumer that starts sends a heartbeat for each topic, and may have thousands of pulls.
+	if affectsPulls { // A Java consumer sends a heartbeat for each topic that it rebalances, and may have thousands.
 		c.pulls.WakePulls()
 	}
 	return joined, left, nil
