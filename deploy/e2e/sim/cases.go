@@ -32,9 +32,13 @@ func (r *run) isHarmed(addr string) bool {
 	return m == nil || r.now.harmed(m)
 }
 
-// hasJustReturned reports whether a fault of the machine that an address names has just ended.
+// hasJustReturned reports whether a fault of the machine that an address names has just ended, without a new start of
+// its proxy.
 func (r *run) hasJustReturned(addr string) bool {
 	m := r.machineNamed(addr)
+	if m == nil || m.Services[0].Uptime() <= reconnectTime {
+		return false
+	}
 	defer r.now.lock()()
 	return !r.now.harmed(m) && time.Since(r.now.touched[m]) < reconnectTime
 }

@@ -46,6 +46,11 @@ func (e *episode) restartInTurn(ctx context.Context, m *world.Machine) {
 		}
 	}
 	time.Sleep(e.clientPause())
+	// A master that has handed over joins as a slave and then stops, so sends may wait for two saves of a slow witness.
+	// See services/storage/docs/WITNESS.md.
+	if 2*e.witnessTime(e.world.Groups[0]) > unnoticedPause {
+		return
+	}
 	for _, s := range apps.Streams() {
 		if s.Classic && e.world.LocalRoutes { // the manual says that these clients notice the stop of their proxy
 			continue

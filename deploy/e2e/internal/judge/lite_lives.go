@@ -56,7 +56,8 @@ func (h *History) hasLateSubscriber(m *message, r *seenRecord, seen time.Time) b
 }
 
 // expiredAtLoser reports whether an unread lite message has rightly expired by a record that a promotion has lost. The
-// offsets of the lite topic's next life may then pass it. See "Expiry" in deploy/docs/guides/lite-topics.md.
+// offsets of the lite topic's next life may then pass it. See
+// services/configsync/internal/groups/lite/expiry/FORMAT.md.
 func (h *History) expiredAtLoser(m *message) bool {
 	return h.expiredRightly(m) && slices.ContainsFunc(m.queued(), func(r *seenRecord) bool {
 		expiry := h.expiryOf(r)

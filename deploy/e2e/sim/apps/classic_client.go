@@ -47,6 +47,8 @@ type classicClient struct {
 	brokers map[string]map[string]string // their addresses by broker id
 	// silentNameServers has, by topic, the name server that has left the last request for the route unanswered.
 	silentNameServers map[string]string
+	// caughtAt is when a round was last excused because the client had asked the proxy at which it works.
+	caughtAt time.Time
 }
 
 func newClassicClient(c client, f family, heartbeat object, topics ...string) *classicClient {

@@ -104,8 +104,8 @@ func (c *classicClient) askNameServer(ctx context.Context, topic string) (p pack
 		}
 		// An isolated proxy must take itself for the last one of a client that asks there in each round, or that works
 		// there. In GRPC.md, see "Who can stay at an isolated proxy".
-		asksInEachRound := len(c.topics) >= len(c.nameServers)
-		if err == nil && c.o.Harmed(p.peer) && (asksInEachRound && c.dependsOnHarmed() || c.worksAt(p.peer)) {
+		isHarmed := err == nil && c.o.Harmed(p.peer)
+		if isHarmed && (len(c.topics) >= len(c.nameServers) && c.dependsOnHarmed() || c.isCaughtAt(p.peer)) {
 			c.away(routeInterval)
 		}
 		return p, err
@@ -147,9 +147,16 @@ func (c *classicClient) dependsOnHarmed() bool {
 		slices.ContainsFunc(brokers, func(byID map[string]string) bool { return c.o.Harmed(byID[masterID]) })
 }
 
-// worksAt reports whether the client's route names a proxy.
-func (c *classicClient) worksAt(proxy string) bool {
-	return slices.ContainsFunc(c.brokerAddresses(), func(byID map[string]string) bool { return byID[masterID] == proxy })
+// isCaughtAt reports whether the client's route names a proxy. That excuses one round in three at most, as the client
+// asks other name servers in between.
+func (c *classicClient) isCaughtAt(proxy string) bool {
+	isNamed := slices.ContainsFunc(c.brokerAddresses(), func(byID map[string]string) bool { return byID[masterID] == proxy })
+	defer c.lockState()()
+	if !isNamed || time.Since(c.caughtAt) < 3*routeInterval {
+		return false
+	}
+	c.caughtAt = time.Now()
+	return true
 }
 
 // readRoute keeps the old route after a failure. Like both clients, it takes addresses only from a route that differs

@@ -53,6 +53,7 @@ type process struct {
 	sockets    *simnet.Sockets
 	goroutines replay.Process
 	disk       *testkit.SlowDisk // nil without Options.Overload
+	startedAt  time.Time
 	terminate  context.CancelFunc
 	gone       chan struct{} // is closed when it has exited, or was killed
 
@@ -95,7 +96,7 @@ func (s *Service) start(ctx context.Context) *process {
 	ctx, terminate := context.WithCancel(context.WithoutCancel(ctx))
 	p := &process{
 		service: s, sockets: m.Host.NewSockets(), terminate: terminate, gone: make(chan struct{}),
-		goroutines: replay.NewProcess(), mayFail: s.unmounted == LogFolder,
+		goroutines: replay.NewProcess(), mayFail: s.unmounted == LogFolder, startedAt: time.Now(),
 	}
 	s.process = p
 	p.goroutines.SetClock(int64(m.clockError.Seconds()))
@@ -224,6 +225,14 @@ func (s *Service) release() {
 func (s *Service) current() *process {
 	defer s.machine.w.lock()()
 	return s.process
+}
+
+// Uptime returns the age of the service's process, or 0 without one.
+func (s *Service) Uptime() time.Duration {
+	if p := s.current(); p != nil {
+		return time.Since(p.startedAt)
+	}
+	return 0
 }
 
 // Running reports whether the service has a process.
