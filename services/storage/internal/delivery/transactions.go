@@ -81,7 +81,8 @@ func (s *Service) end(ctx context.Context, c *confirmation, e Ending) error {
 		if err := e.May(r.Topic()); err != nil {
 			return record.Draft{}, err
 		}
-		if waiting.Group(r.View) != e.Group {
+		// A gRPC producer's group is the message's topic. A message that was forwarded has the group of its first topic.
+		if waiting.Group(r.View) != e.Group && (!checked || e.Group != r.Topic()) {
 			return record.Draft{}, ErrWrongGroup
 		}
 		if e.Commit {

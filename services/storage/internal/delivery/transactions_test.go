@@ -32,3 +32,20 @@ func TestEachTransactionOfAGroupHasItsOwnOutcome(t *testing.T) {
 		r.wantBodies(plainTopic, false, "first", "last")
 	})
 }
+
+func TestAnAnswerToACheckMayNameTheTopicAsItsGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		answer := endingOf(r.send(plainTopic, "forwarded", halfProperties), true)
+		answer.Group = plainTopic
+		if _, err := r.service.End(t.Context(), answer); !errors.Is(err, ErrWrongGroup) {
+			t.Errorf("a commit that answers no check ends with %v", err)
+		}
+		answer.Checked = true
+		if _, err := r.service.End(t.Context(), answer); err != nil {
+			t.Errorf("the answer to a check ends with %v", err)
+		}
+		synctest.Wait()
+		r.wantBodies(plainTopic, false, "forwarded")
+	})
+}
