@@ -17,7 +17,7 @@ var rules = []rule{
 	{"Who is asked first", askedFirst},
 	{"One delivery for each commit", fewerDuplicates},
 	{"The flag of a checked transaction", keptFlag},
-	{"A retried transaction that is forwarded", retriedAndSentOn},
+	{"A transaction that is forwarded", lostWhenSentOn},
 	{"Filters that RocketMQ does not understand", oddFilter},
 	{"Messages near the limits of size", lostAtTheLimit},
 	{"Messages near the limits of size", refusedAtTheLimit},
@@ -84,10 +84,11 @@ func uselessHandle(f finding) bool {
 	return f.aspect == "recall handle" && f.who != "sender" && f.tandem == none
 }
 
-func retriedAndSentOn(f finding) bool {
+func lostWhenSentOn(f finding) bool {
 	relay := f.scenario.Consumers[0]
-	if f.step().How != transaction || f.step().Fails == 0 || relay.Kind != push || relay.Retries == 0 ||
-		relay.Relay != "same" {
+	isRetried := f.step().Fails > 0 && relay.Retries != 0
+	isCommittedByGRPC := f.scenario.Sender == grpc && f.step().Local == commit
+	if f.step().How != transaction || relay.Kind != push || relay.Relay != "same" || !isRetried && !isCommittedByGRPC {
 		return false
 	}
 	lost := f.onRocket.facts[subject{deliveryKind, f.scenario.Consumers[1].Name, f.label, ""}] == nil
