@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -309,7 +310,16 @@ func TestConsumersLeaveASlaveWhoseDiskHangs(t *testing.T) {
 		s.await("the first message is confirmed", func() bool { return s.store("<first>") })
 		s.consume(sound, "running", "<first>")
 		s.await("the backlog is confirmed", func() bool { return s.store("<backlog>") })
-		time.Sleep(3 * time.Second) // Both slaves get the same snapshot.
+		s.await("all nodes have flushed the same log, and saved the offset of the gRPC group", func() bool {
+			offsets, _ := s.tables.Offsets().Query(s.t.Context(), "running-grpc", "orders")
+			ends := map[int64]bool{}
+			for _, n := range s.cluster.Status(s.t.Context()).Brokers[0].Storages {
+				marks := n.Status.GetWatermarks()
+				ends[marks.GetReadableOffset()], ends[marks.GetFlushedOffset()] = true, true
+			}
+			return len(ends) == 1 && slices.ContainsFunc(offsets, func(o *config.HeldOffset) bool { return o.GetOffset() > 0 })
+		})
+		s.awaitHealth()
 		defer hanging.Services[0].HangDisk()()
 		s.master.PowerOff(memfs.OnlySynced)
 		s.consume(sound, "running", "<backlog>")

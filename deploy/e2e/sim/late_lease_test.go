@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
@@ -26,7 +27,8 @@ func TestALeaseOnItsWayIsGivenBack(t *testing.T) {
 				near.receive(0) // The group starts before the message.
 				s.moveApart(simnet.Path{RoundTrip: 150 * time.Millisecond}, far)
 				leaving := s.grpcCallerAt(far, "orders", "readers")
-				ctx, cancel := context.WithTimeout(leaving.callContext(), 30*time.Second)
+				ctx, cancel := context.WithTimeout(
+					metadata.AppendToOutgoingContext(s.t.Context(), "x-mq-client-id", "leaving"), 30*time.Second)
 				defer cancel()
 				stream, err := leaving.stub.ReceiveMessage(ctx, &v2.ReceiveMessageRequest{
 					Group: leaving.group, MessageQueue: &v2.MessageQueue{Topic: leaving.topic}, BatchSize: 32,
@@ -34,7 +36,12 @@ func TestALeaseOnItsWayIsGivenBack(t *testing.T) {
 					InvisibleDuration: durationpb.New(time.Hour), LongPollingTimeout: durationpb.New(20 * time.Second),
 				})
 				s.check(err)
-				time.Sleep(5 * time.Second) // The receive waits at the coordinator.
+				groups, err := s.cluster.Brokers()[0].Coordinator()
+				s.check(err)
+				s.await("the receive waits at the coordinator", func() bool { // Its lease makes it the second member.
+					group, _ := groups.Describe(s.t.Context(), "readers")
+					return len(group.GetMembers()) == 2
+				})
 				endReceive(far, cancel)
 				_, _ = stream.Recv() // The receive has ended, but the coordinator cannot know that yet.
 				if !s.store("<message>") {
