@@ -31,7 +31,7 @@ func (l *Log) View(first raft.Index, count int, limit int64) (b []byte, n int, r
 		n = 0
 		u, ok, err := l.unit(first)
 		if err == nil && ok {
-			b, n, release, err = l.view(u, min(int64(count), int64(hi-first)+1), limit)
+			b, n, release, err = l.view(u, gen, min(int64(count), int64(hi-first)+1), limit)
 		}
 		// Truncated in between: what was there may be zeros now. Or purged: the files may be gone.
 		if gen != l.gen.Load() || first < l.First() {
@@ -54,13 +54,17 @@ func (l *Log) View(first raft.Index, count int, limit int64) (b []byte, n int, r
 }
 
 // view leases the file that holds the entry of u and checks what it hands out. With ErrDamaged, n counts the
-// sound entries before the damaged one.
-func (l *Log) view(u entry.Unit, count, limit int64) (b []byte, n int, release func(), err error) {
+// sound entries before the damaged one. gen is the number of truncations before u was read.
+func (l *Log) view(u entry.Unit, gen uint64, count, limit int64) (b []byte, n int, release func(), err error) {
 	f := l.data.Find(u.Pos)
 	if f == nil && !l.closed.Load() { // View looks again if a truncation or a purge has removed the file.
 		return nil, 0, nil, ErrDamaged.With("index", u.Index).WithMsg("the index points outside of the log")
 	}
 	if f == nil || !f.Acquire() {
+		return nil, 0, nil, ErrTruncating.With("index", u.Index)
+	}
+	if gen != l.gen.Load() { // An append may be writing to that place.
+		f.Release()
 		return nil, 0, nil, ErrTruncating.With("index", u.Index)
 	}
 	all, size := f.BytesFrom(u.Pos-f.Start(), int64(u.Size)), int64(0)
@@ -112,6 +116,10 @@ func (l *Log) unit(i raft.Index) (u entry.Unit, ok bool, err error) {
 		return u, false, ErrTruncating.With("index", i)
 	}
 	defer f.Release()
+	// After a truncation, an append may be writing this unit. A later truncation waits for the lease.
+	if i > l.Last() && l.gen.Load() > 0 {
+		return u, false, ErrTruncating.With("index", i)
+	}
 	f.Touch(at-f.Start(), entry.UnitSize)
 	u, ok = entry.ReadUnit(f.BytesFrom(at-f.Start(), entry.UnitSize))
 	return u, ok && u.Index == i, nil
