@@ -120,6 +120,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	if s := st.HowEpochBegan; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
 			PreviousEpoch: s.PreviousEpoch, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.MasterChangeTraceParent(),
+			OldCopyFrom: s.OldCopyFrom,
 		}
 	}
 	out.WitnessedPairs = a.witnessedPairs()

@@ -991,7 +991,9 @@ type StampNote struct {
 	// In an answer: the sender lacks the stamp that the caller has seen, and has written to its log as a master since.
 	Diverged bool `protobuf:"varint,4,opt,name=diverged,proto3" json:"diverged,omitempty"`
 	// In a request to a witness: the caller's stamp in the witness's last answer, which the caller has checked.
-	Checked       int64 `protobuf:"varint,5,opt,name=checked,proto3" json:"checked,omitempty"`
+	Checked int64 `protobuf:"varint,5,opt,name=checked,proto3" json:"checked,omitempty"`
+	// With diverged: the log offset at which the sender began to write.
+	DivergedAt    int64 `protobuf:"varint,6,opt,name=diverged_at,json=divergedAt,proto3" json:"diverged_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1057,6 +1059,13 @@ func (x *StampNote) GetDiverged() bool {
 func (x *StampNote) GetChecked() int64 {
 	if x != nil {
 		return x.Checked
+	}
+	return 0
+}
+
+func (x *StampNote) GetDivergedAt() int64 {
+	if x != nil {
+		return x.DivergedAt
 	}
 	return 0
 }
@@ -2257,13 +2266,15 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x12witness_process_id\x18Q \x01(\x06R\x10witnessProcessId\x12\x14\n" +
 	"\x05clock\x18R \x01(\x03R\x05clock\x124\n" +
 	"\x06stamps\x18( \x01(\v2\x1c.tandem.storage.v1.StampNoteR\x06stamps\x12#\n" +
-	"\rvouched_epoch\x18) \x01(\x03R\fvouchedEpoch\"\xdf\x01\n" +
+	"\rvouched_epoch\x18) \x01(\x03R\fvouchedEpoch\"\x80\x02\n" +
 	"\tStampNote\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x06R\x05logId\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\x03R\x03own\x12:\n" +
 	"\x04seen\x18\x03 \x03(\v2&.tandem.storage.v1.StampNote.SeenEntryR\x04seen\x12\x1a\n" +
 	"\bdiverged\x18\x04 \x01(\bR\bdiverged\x12\x18\n" +
-	"\achecked\x18\x05 \x01(\x03R\achecked\x1a7\n" +
+	"\achecked\x18\x05 \x01(\x03R\achecked\x12\x1f\n" +
+	"\vdiverged_at\x18\x06 \x01(\x03R\n" +
+	"divergedAt\x1a7\n" +
 	"\tSeenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf9\x03\n" +

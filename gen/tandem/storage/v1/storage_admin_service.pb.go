@@ -3250,7 +3250,10 @@ type Succession struct {
 	SameNode bool `protobuf:"varint,3,opt,name=same_node,json=sameNode,proto3" json:"same_node,omitempty"`
 	// Internal. The span of this change of the master, as a W3C traceparent. Config sync's takeover joins that trace. It
 	// is empty if the change was not recorded, or is more than a minute old.
-	TraceParent   string `protobuf:"bytes,4,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
+	TraceParent string `protobuf:"bytes,4,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
+	// Set if a peer has gone on as the master from an old copy of its data directory. From this log offset on, consumers
+	// have read other messages there, so the offsets of earlier epochs count only up to here.
+	OldCopyFrom   *int64 `protobuf:"varint,5,opt,name=old_copy_from,json=oldCopyFrom,proto3,oneof" json:"old_copy_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3311,6 +3314,13 @@ func (x *Succession) GetTraceParent() string {
 		return x.TraceParent
 	}
 	return ""
+}
+
+func (x *Succession) GetOldCopyFrom() int64 {
+	if x != nil && x.OldCopyFrom != nil {
+		return *x.OldCopyFrom
+	}
+	return 0
 }
 
 var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescriptor
@@ -3589,13 +3599,15 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\fmemory_bytes\x18\x04 \x01(\x03R\vmemoryBytes\x12!\n" +
 	"\fmemory_limit\x18\x05 \x01(\x03R\vmemoryLimit\x12<\n" +
 	"\fshortened_to\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\vshortenedTo\x12\x1a\n" +
-	"\bbuilding\x18\a \x01(\bR\bbuilding\"\x8f\x01\n" +
+	"\bbuilding\x18\a \x01(\bR\bbuilding\"\xca\x01\n" +
 	"\n" +
 	"Succession\x12%\n" +
 	"\x0eprevious_epoch\x18\x01 \x01(\x03R\rpreviousEpoch\x12\x1a\n" +
 	"\bcomplete\x18\x02 \x01(\bR\bcomplete\x12\x1b\n" +
 	"\tsame_node\x18\x03 \x01(\bR\bsameNode\x12!\n" +
-	"\ftrace_parent\x18\x04 \x01(\tR\vtraceParent*k\n" +
+	"\ftrace_parent\x18\x04 \x01(\tR\vtraceParent\x12'\n" +
+	"\rold_copy_from\x18\x05 \x01(\x03H\x00R\voldCopyFrom\x88\x01\x01B\x10\n" +
+	"\x0e_old_copy_from*k\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11ROLE_ASYNC_MASTER\x10\x01\x12\x14\n" +
@@ -3818,6 +3830,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 	file_tandem_storage_v1_tables_note_proto_init()
 	file_tandem_storage_v1_storage_admin_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tandem_storage_v1_storage_admin_service_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -81,6 +82,15 @@ type Role struct {
 // HasAllOfEpoch reports whether the log of a master has every message that was readable in an epoch.
 func (r Role) HasAllOfEpoch(epoch int64) bool {
 	return epoch == r.Epoch || r.HowEpochBegan.GetComplete() && r.HowEpochBegan.GetPreviousEpoch() == epoch
+}
+
+// TrustedLogEnd returns the log offset up to which the consumer offsets and snapshots of an epoch can count at most.
+// An old copy that resumes its epoch gives them the same epoch history, so that history does not show this bound.
+func (r Role) TrustedLogEnd(epoch int64) int64 {
+	if began := r.HowEpochBegan; began != nil && began.OldCopyFrom != nil && epoch < r.Epoch {
+		return began.GetOldCopyFrom()
+	}
+	return math.MaxInt64
 }
 
 // WatcherOptions configure a RoleWatcher. A zero duration gets the default in parentheses.

@@ -118,12 +118,15 @@ func stampsToWire(n epoch.StampNote) *storagev1.StampNote {
 	if n.LogID == 0 {
 		return nil
 	}
-	return &storagev1.StampNote{LogId: n.LogID, Own: n.Own, Seen: n.Seen, Diverged: n.Diverged, Checked: n.Checked}
+	return &storagev1.StampNote{
+		LogId: n.LogID, Own: n.Own, Seen: n.Seen, Diverged: n.Diverged, DivergedAt: n.DivergedAt, Checked: n.Checked,
+	}
 }
 
 func stampsFromWire(n *storagev1.StampNote) epoch.StampNote {
 	return epoch.StampNote{
-		LogID: n.GetLogId(), Own: n.GetOwn(), Seen: n.GetSeen(), Diverged: n.GetDiverged(), Checked: n.GetChecked(),
+		LogID: n.GetLogId(), Own: n.GetOwn(), Seen: n.GetSeen(), Diverged: n.GetDiverged(),
+		DivergedAt: n.GetDivergedAt(), Checked: n.GetChecked(),
 	}
 }
 

@@ -24,7 +24,7 @@ func TestPeersLoseNothing(t *testing.T) {
 		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, ToOtherSite: true,
 		CopyObstacle: "O", HasArchive: true, SwitchEpochID: 3, SwitchEnd: 4,
 	}
-	stamps := epoch.StampNote{LogID: 1, Own: 2, Seen: map[int64]int64{-3: 4}, Diverged: true, Checked: 5}
+	stamps := epoch.StampNote{LogID: 1, Own: 2, Seen: map[int64]int64{-3: 4}, Diverged: true, DivergedAt: 6, Checked: 5}
 	l := &fakeLineage{
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,

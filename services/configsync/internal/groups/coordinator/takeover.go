@@ -64,7 +64,8 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 	shared := s.sharedLogEnd(from)
 	for _, e := range s.epochHistory {
 		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{
-			SigningKey: s.receiptSigningKey(e), SharedLogEnd: s.epochHistory.SharedPrefixEnd(e.Epoch, nil),
+			SigningKey:   s.receiptSigningKey(e),
+			SharedLogEnd: min(s.epochHistory.SharedPrefixEnd(e.Epoch, nil), role.TrustedLogEnd(e.Epoch)),
 		}
 	}
 	if from.Data == nil {
@@ -158,7 +159,8 @@ func (s *session) mergeClassicState(acting *snapshot.State) {
 
 // sharedLogEnd returns the offset below which the log of a snapshot is the present one.
 func (s *session) sharedLogEnd(other *snapshot.Snapshot) int64 {
-	return s.epochHistory.SharedPrefixEnd(other.Epoch(), []epochs.History{other.Epochs})
+	shared := s.epochHistory.SharedPrefixEnd(other.Epoch(), []epochs.History{other.Epochs})
+	return min(shared, s.opts.StorageRole().TrustedLogEnd(other.Epoch()))
 }
 
 // inheritTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins.

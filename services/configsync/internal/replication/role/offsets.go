@@ -104,7 +104,7 @@ func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.Histo
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
 		return r.HistoryIfMaster.Last().Start
 	}
-	return below
+	return min(below, r.TrustedLogEnd(epoch))
 }
 
 // queueEndsAsLimit returns the ends that the queues have below an offset of the log, as the limit of t.

@@ -37,6 +37,8 @@ type Stamps struct {
 	Floor int64 `json:"floor"`
 	// Led is the start of the last process that has written to the log as its master, as a stamp.
 	Led int64 `json:"led"`
+	// LedFrom is the log offset at which that process began to write, or an earlier process that has met no peer.
+	LedFrom int64 `json:"ledFrom"`
 	// Seen has the last stamps of the other nodes of the log LogID, by node id or WitnessStampKey.
 	LogID uint64          `json:"logId"`
 	Seen  map[int64]int64 `json:"seen"`
@@ -49,7 +51,9 @@ type StampNote struct {
 	Own   int64
 	Seen  map[int64]int64
 	// Diverged says that the answering node runs on an old copy, and has written to its log as a master since.
-	Diverged bool
+	// DivergedAt is then the log offset at which it began to write.
+	Diverged   bool
+	DivergedAt int64
 	// Checked tells a witness which of the stamps that it has seen of the caller has been checked, and may be replaced.
 	Checked int64
 }
@@ -98,6 +102,15 @@ func (s Stamps) Advanced(now time.Time, beginsRun bool) Stamps {
 // Rebuilt returns the stamps of a node that counts as new from now on, so that no earlier stamp matters, nor seen.
 func (s Stamps) Rebuilt(now time.Time, seen int64) Stamps {
 	s.Floor = max(s.Floor, StampAt(now), seen+1)
+	return s
+}
+
+// WithLed returns s for a process that began at a stamp, and has written to the log as its master from an offset on.
+func (s Stamps) WithLed(began, from int64) Stamps {
+	if s.Led <= s.Own() { // Otherwise no peer has seen what the last such process has written.
+		s.LedFrom = from
+	}
+	s.Led = began
 	return s
 }
 

@@ -9,6 +9,8 @@ type Succession struct {
 	// Lossless says that the log has every message that was readable in PreviousEpoch. SameNode says that this node was
 	// its master.
 	Lossless, SameNode bool
+	// OldCopyFrom is Takeover.OldCopyFrom.
+	OldCopyFrom *int64
 }
 
 // Takeover describes the circumstances in which a node begins an epoch.
@@ -20,6 +22,8 @@ type Takeover struct {
 	Forced, HandedOver, Failover, AllComplete bool
 	// HasAllConfirmed is LeadDecision.HasAllConfirmed.
 	HasAllConfirmed bool
+	// OldCopyFrom is the offset from which an old copy has served other messages under the epochs of this log, or nil.
+	OldCopyFrom *int64
 }
 
 // AllComplete reports whether all nodes have responded, and each has all that it ever confirmed.
@@ -39,5 +43,10 @@ func SuccessionOf(t Takeover) Succession {
 	}
 	same := t.LastLedEpoch == last && !t.Lineage.LacksHistory
 	ranksBest := !t.Forced && (t.Failover && t.HasAllConfirmed || t.AllComplete)
-	return Succession{last.Number, same && t.Lineage.Complete() || t.HandedOver || ranksBest, same}
+	// A former master that is forced cannot know whether a silent peer has served an epoch in between.
+	continues := same && t.Lineage.Complete() && (!t.Forced || t.AllComplete)
+	return Succession{
+		PreviousEpoch: last.Number, Lossless: (continues || t.HandedOver || ranksBest) && t.OldCopyFrom == nil,
+		SameNode: same, OldCopyFrom: t.OldCopyFrom,
+	}
 }

@@ -24,9 +24,11 @@ func TestSucceeds(t *testing.T) {
 		"a planned change":            {Takeover{Lineage: intact, HandedOver: true}, true, false},
 		"an election":                 {Takeover{Lineage: intact, Failover: true, HasAllConfirmed: true}, true, false},
 		"all have lost power":         {Takeover{Lineage: unclean, LastLedEpoch: last, Failover: true}, false, true},
+		"the master is forced":        {Takeover{Lineage: intact, LastLedEpoch: last, Forced: true}, false, true},
+		"an old copy hands over":      {Takeover{Lineage: intact, HandedOver: true, OldCopyFrom: new(int64(7))}, false, false},
 		"a promotion by force":        {Takeover{Lineage: intact, Failover: true, HasAllConfirmed: true, Forced: true}, false, false},
 	} {
-		if got, want := SuccessionOf(c.Takeover), (Succession{3, c.complete, c.sameNode}); got != want {
+		if got, want := SuccessionOf(c.Takeover), (Succession{3, c.complete, c.sameNode, c.OldCopyFrom}); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
 		}
 	}

@@ -31,6 +31,8 @@ type stampExchange struct {
 	lacked atomic.Int64
 	// writableFrom is Manager.writableFromOffset, for other goroutines than the actor.
 	writableFrom atomic.Int64
+	// oldCopyFrom is the epoch.StampNote.DivergedAt of a peer, until this node is in step again.
+	oldCopyFrom atomic.Pointer[int64]
 	// checkedForWitness is the epoch.StampNote.Checked of the next request to the witness.
 	checkedForWitness         atomic.Int64
 	lackDue, saveDue, pollDue syncx.Wakeup
@@ -77,16 +79,18 @@ func (m *Manager) saveStampsIfDue() {
 // noteWritable records that the node is about to accept writes. A new epoch changes its log even without a put.
 func (m *Manager) noteWritable(w leadershipWon) {
 	m.stamps.writableFrom.Store(w.end)
+	m.stamps.oldCopyFrom.Store(nil)
 	if w.decision.Action == epoch.LeadNow {
-		m.stamps.book.MarkLed()
+		m.stamps.book.MarkLed(w.end)
 		m.saveStampsIfDue()
 	}
 }
 
 // noteWritesAsMaster records whether a master that has resumed its epoch has appended to it.
 func (m *Manager) noteWritesAsMaster() {
-	if m.State().isCurrentMaster && m.log.End() != m.stamps.writableFrom.Load() {
-		m.stamps.book.MarkLed()
+	isMaster := m.State().isCurrentMaster
+	if from := m.stamps.writableFrom.Load(); isMaster && m.log.End() != from {
+		m.stamps.book.MarkLed(from)
 	}
 }
 
@@ -103,7 +107,10 @@ func (m *Manager) answerStamps(ctx context.Context, r epoch.PromiseRequest) (epo
 		hasDiverged, _ = m.stamps.book.Check(r.Stamps.Seen[m.opts.NodeID])
 	}
 	note := m.stampNote()
-	if note.Diverged = hasDiverged; r.Stamps.Own > note.Seen[r.NodeID] {
+	if hasDiverged {
+		note.Diverged, note.DivergedAt = true, m.stamps.book.LedFrom()
+	}
+	if r.Stamps.Own > note.Seen[r.NodeID] {
 		m.stamps.pollDue.Send()
 	}
 	return note, nil
@@ -115,7 +122,13 @@ func (m *Manager) takeAnsweredStamps(id int64, n epoch.StampNote) error {
 		return nil
 	}
 	// The old stamp keeps this node from truncating for a peer that has diverged, until the node is in step again.
-	if st := m.State(); !n.Diverged || st.isCurrentMaster || st.upstreamID != epoch.None {
+	switch st := m.State(); {
+	case st.isCurrentMaster || st.upstreamID != epoch.None:
+		m.stamps.oldCopyFrom.Store(nil)
+		m.stamps.book.See(n.LogID, id, n.Own)
+	case n.Diverged:
+		m.stamps.oldCopyFrom.CompareAndSwap(nil, &n.DivergedAt)
+	default:
 		m.stamps.book.See(n.LogID, id, n.Own)
 	}
 	_, err := m.checkOwnStamp(n)

@@ -93,13 +93,20 @@ func (b *StampBook) MarkChanged() {
 	b.needsStamp = b.hasMet
 }
 
-// MarkLed records that this process has written to the log as its master.
-func (b *StampBook) MarkLed() {
+// MarkLed records that this process has written to the log as its master, from an offset on.
+func (b *StampBook) MarkLed(from int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.hasLed {
-		b.hasLed, b.stamps.Led, b.isDirty, b.isUrgent = true, b.openedAt, true, true
+		b.hasLed, b.stamps, b.isDirty, b.isUrgent = true, b.stamps.WithLed(b.openedAt, from), true, true
 	}
+}
+
+// LedFrom returns epoch.Stamps.LedFrom.
+func (b *StampBook) LedFrom() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.stamps.LedFrom
 }
 
 // IsDue reports whether there is something to save that has waited for StampInterval, or should not wait at all.
