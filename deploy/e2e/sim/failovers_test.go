@@ -57,6 +57,20 @@ func (s *stage) leadsWithout(lost *world.Machine) bool {
 	return false
 }
 
+// The master cannot save the promise that a planned change needs, so it must stop and leave the change to the witness.
+func TestAPairGetsOverAMasterWithAReadOnlyDisk(t *testing.T) {
+	onStage(t, "witness", world.Services, func(s *stage) {
+		s.check(topicChange.make(s))
+		master, _ := s.settle()
+		defer master.Services[0].MakeReadOnly()()
+		began := time.Now()
+		s.await("a message is confirmed", func() bool { return s.store("<later>") })
+		if took := time.Since(began); took > 8*time.Second {
+			s.t.Errorf("sends have failed for %v", took)
+		}
+	})
+}
+
 func TestHowSoonAGroupGetsOverALoss(t *testing.T) {
 	onSettledStages(t, func(s *stage) {
 		for _, loss := range []struct {

@@ -155,7 +155,9 @@ func (e *Elector) candidatePosition(s LocalState) int {
 
 // Successors returns the peers that a master asks to take over, the preferred one first.
 func (e *Elector) Successors(s LocalState) (peers []int) {
-	if e.slaveHasStaleTables(s) {
+	// The slave of a pair needs this node's promise. Each election that it loses for that would delay its next one.
+	cannotPromise := len(e.peers) == 1 && e.voteSaveFailure != ""
+	if cannotPromise || e.slaveHasStaleTables(s) {
 		return nil
 	}
 	for _, id := range e.candidateOrder(s) {

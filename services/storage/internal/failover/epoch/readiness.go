@@ -128,7 +128,7 @@ func (e *Elector) OnMissedHeartbeat(peer int, unrelated bool) {
 	e.peers[peer].missedHeartbeat, e.peers[peer].unrelatedLog = true, unrelated
 }
 
-// OnSaveProbe records why this node could not save a vote now, or "" if it could. Only Readiness depends on it.
+// OnSaveProbe records why this node could not save a vote now, or "" if it could.
 func (e *Elector) OnSaveProbe(failure string) { e.voteSaveFailure = failure }
 
 // groupVoteSaveFault returns why a node could not save its vote, or "" if all that respond could.
