@@ -96,7 +96,7 @@ func (sub *subscription) shouldDropLite(now int64) bool {
 	idle, q := now-sub.usedAt, sub.queues[0]
 	if sub.isIdleLite() {
 		due := q.NextDueTime(sub.group.session.usage.maxOpenPerQueue())
-		return idle > liteLinger && (due <= now || due == inflight.Never)
+		return idle > liteLinger && (due <= now || due == inflight.Never) && !q.IsBlocked(now)
 	}
 	lg, name := sub.liteTopic()
 	return idle > idleTimeout && (lg == nil || lg.membership.ReaderCount(name) == 0) &&

@@ -232,6 +232,22 @@ func TestOffsetOptionsOfALiteTopic(t *testing.T) {
 	})
 }
 
+func TestALiteTopicThatIsMovedToItsEndWaitsForItsOldBatch(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a")
+		r.putLite("a", 1)
+		r.expectLite("one", "a0")
+		end := &configsyncv1.LiteStart{Place: &configsyncv1.LiteStart_Offset{Offset: math.MaxInt64}}
+		r.sync("two", &liteRequest{Add: []string{"a"}, Asked: true, Start: end})
+		pass(8 * time.Second)
+		r.putLite("a", 1)
+		r.expectLite("two", "")
+		pass(5 * time.Second)
+		r.expectLite("two", "a1")
+	})
+}
+
 func TestAnOperatorsResetReachesAnIdleLiteTopic(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()

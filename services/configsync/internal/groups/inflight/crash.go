@@ -8,6 +8,9 @@ package inflight
 // so it opens fewer: a filter passes over open offsets only one batch at a time.
 const maxGap, maxUnorderedGap = 10_000, 1000
 
+// IsBlocked reports whether an ordered queue still waits for a batch from before a reset or a crash.
+func (q *Queue) IsBlocked(now int64) bool { return max(q.blockedUntil, q.awaitsLostBatchUntil) > now }
+
 // BlockOrderedUntil keeps an ordered queue from leasing any message before a time.
 func (q *Queue) BlockOrderedUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
 
