@@ -60,7 +60,7 @@ func (r *run) spanLimit(trace spantest.Spans) int {
 	for _, s := range trace {
 		if id := s.Attributes["messaging.message.id"]; !seen[id] {
 			seen[id] = true
-			limit += mostSpans * r.history.Resends(id)
+			limit += mostSpans * r.history.ResendsOfBatch(id) // The span of a batch names its first message.
 		}
 	}
 	return limit

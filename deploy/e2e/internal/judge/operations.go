@@ -70,6 +70,21 @@ func (h *History) Resends(id string) int {
 	return len(h.cases.resends[id])
 }
 
+// ResendsOfBatch returns the sum of Resends for a message and the others of its batch.
+func (h *History) ResendsOfBatch(id string) (count int) {
+	defer h.lock()()
+	first := h.byID[id]
+	if first == nil {
+		return 0
+	}
+	for resent, times := range h.cases.resends {
+		if m := h.byID[resent]; m != nil && m.Topic == first.Topic && m.sent.Equal(first.sent) {
+			count += len(times)
+		}
+	}
+	return count
+}
+
 // lostResends returns the resent dead letters that have not come again, although their copies are still there.
 func (h *History) lostResends() (all []Finding) {
 	for _, m := range h.messages {
