@@ -129,6 +129,74 @@ func TestALineOfRefusedPutsTakesFewTriesForEach(t *testing.T) {
 	}
 }
 
+// heldStorage stores a send only after its predecessor. It takes its first group when the test lets it.
+type heldStorage struct {
+	answer           func([]sendgroup.Outcome)
+	entered, release chan struct{}
+	stored           map[uint64]bool
+}
+
+func (s *heldStorage) OpenSession(_ context.Context, answer func([]sendgroup.Outcome)) sendgroup.AppendSession {
+	s.answer = answer
+	return s
+}
+
+func (s *heldStorage) Append(group []*sendgroup.Send) {
+	if len(s.stored) == 0 {
+		close(s.entered)
+		<-s.release
+	}
+	for _, send := range group {
+		o := sendgroup.Outcome{SendNumber: send.Number, Err: sendgroup.ErrNotNext}
+		if after := send.PredecessorNumber; after == 0 || s.stored[after] {
+			s.stored[send.Number], o.Results, o.Err = true, []*client.Result{{Status: client.StatusOK}}, nil
+		}
+		s.answer([]sendgroup.Outcome{o})
+	}
+}
+
+// endedTries is a TryListener.
+type endedTries chan *Try
+
+func (e endedTries) Tried(tries []*Try) {
+	for _, t := range tries {
+		e <- t
+	}
+}
+
+// In an overload, a put that is turned back expires in its second wait, and so would turn back the next one for ever.
+func TestAPutThatExpiresUnsentTurnsNoOtherBack(t *testing.T) {
+	for _, mayBeRepeated := range []bool{false, true} {
+		a, master := startAppender(t)
+		storage := &heldStorage{entered: make(chan struct{}), release: make(chan struct{}), stored: map[uint64]bool{}}
+		a.network.Nodes().Add(master.Addr(), storage)
+		t.Cleanup(func() { a.network.Nodes().Remove(master.Addr(), storage) })
+		var lines sendorder.Lines
+		ended := make(endedTries, 3)
+		start := func(timeout time.Duration) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			t.Cleanup(cancel)
+			p, try := numberedPut(0), new(Try)
+			p.OrderTicket, p.Unrefusable = new(sendorder.Ticket), mayBeRepeated
+			lines.Take(sendorder.Queue{}, p.OrderTicket)
+			a.PrepareFirstTry(ctx, &p, try)
+			a.StartFirstTries(0, ended, []*Try{try})
+		}
+		start(time.Minute)
+		<-storage.entered
+		start(time.Millisecond)
+		start(time.Minute)
+		if expired := <-ended; expired.err == nil {
+			t.Fatal("the second put has not expired")
+		}
+		close(storage.release)
+		<-ended
+		if last := <-ended; last.isConfirmed() == mayBeRepeated {
+			t.Errorf("behind a put that may be repeated (%t), a put ends with %v", mayBeRepeated, last.err)
+		}
+	}
+}
+
 func TestATracedSendTakesTheSameWay(t *testing.T) {
 	a, master := startAppender(t)
 	storage := new(sessionStorage)

@@ -45,6 +45,7 @@ type storageLink struct {
 
 	mu            sync.Mutex
 	lastTryNumber uint64 // It is the number of the last try.
+	lastDropped   uint64 // It is the highest number of a try that has expired in the queue.
 	queuedTries   []*Try
 	sentTries     map[uint64]*Try
 	gatherer      gatherer
@@ -171,7 +172,7 @@ func (l *storageLink) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Sen
 		l.gatherer.release(l.queuedTries, now)
 	}
 	for _, t := range l.queuedTries {
-		if t.failIfContextEnded() {
+		if l.failIfExpired(t) {
 			expired = append(expired, t)
 			continue
 		}
@@ -180,6 +181,9 @@ func (l *storageLink) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Sen
 			l.wake.Send()
 			break
 		}
+		if after := t.send.PredecessorNumber; after != 0 && after <= l.lastDropped {
+			t.send.PredecessorNumber = t.orderTicket.Predecessor()
+		}
 		t.wasSent, t.sentAt, l.sentTries[t.send.Number] = true, now, t
 		group, size = append(group, &t.send), size+t.estimatedBytes
 	}
@@ -187,6 +191,22 @@ func (l *storageLink) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Sen
 	l.mu.Unlock()
 	notifyListeners(expired)
 	return group, size
+}
+
+// failIfExpired fails a try if its context has ended, and reports that. The caller holds the lock.
+//
+// The storage would turn back the puts behind one that it has never seen. In an overload these would expire in their
+// second wait, and turn back the next ones. So such a put leaves its line at once, unless its proxy may repeat it.
+func (l *storageLink) failIfExpired(t *Try) bool {
+	err := t.ctx.Err()
+	if err == nil {
+		return false
+	}
+	if t.err = asCallError(err); !t.wasSent && !t.send.Unrefusable {
+		t.orderTicket.Drop()
+		l.lastDropped = max(l.lastDropped, t.send.Number)
+	}
+	return true
 }
 
 // deliverOutcomes ends the tries that the storage has answered, unless they have expired.
@@ -253,7 +273,7 @@ func (l *storageLink) awaitTry(ctx context.Context, done tryWaiter) {
 func (l *storageLink) expireTries() {
 	var ended []*Try
 	expires := func(t *Try) bool {
-		if !t.failIfContextEnded() {
+		if !l.failIfExpired(t) {
 			l.scheduleExpiry(t.send.Deadline)
 			return false
 		}

@@ -79,15 +79,6 @@ func (t *Try) setQueued(addr string, number, after uint64) {
 	}
 }
 
-// failIfContextEnded fails the try if its context has ended, and reports that.
-func (t *Try) failIfContextEnded() bool {
-	err := t.ctx.Err()
-	if err != nil {
-		t.err = asCallError(err)
-	}
-	return err != nil
-}
-
 // asCallError returns the error of a context as a gRPC call would.
 func asCallError(err error) error { return grpcx.FromStatus(status.FromContextError(err).Err()) }
 

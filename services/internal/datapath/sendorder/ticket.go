@@ -140,6 +140,22 @@ func (t *Ticket) Join(node string, stream any, number uint64) (after uint64, joi
 	return t.after.number, true
 }
 
+// Drop ends a put that has joined a stream, and will never be sent. The put that has named it gets its predecessor.
+func (t *Ticket) Drop() {
+	t.locked(func() {
+		if t.next != nil && t.next.after == t.own {
+			t.next.after = t.after
+		}
+	})
+	t.End()
+}
+
+// Predecessor returns the number that Join has returned, or the one that has replaced it by Drop.
+func (t *Ticket) Predecessor() (after uint64) {
+	t.locked(func() { after = t.after.number })
+	return after
+}
+
 // countSetback keeps the put from following the same try again. It needs the lock.
 func (t *Ticket) countSetback() {
 	if t.setbackAt != t.node {
