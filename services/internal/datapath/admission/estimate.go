@@ -67,6 +67,8 @@ type estimate struct {
 	excess float64
 	// largest is the work of the largest send. Progress shows only in whole sends, so any measure may lack that much.
 	largest int64
+	// isStepwise says that work has waited for two periods without progress, as before a slow flush.
+	isStepwise bool
 
 	lastTook time.Duration
 	lastRate float64
@@ -80,6 +82,7 @@ func (e estimate) after(o observation) estimate {
 	// One pause says nothing about the rate. Pauses in a row are the pace of the stage.
 	paused, faster := waiting > 0 && o.took > max(longPause, 2*e.lastTook), rate > e.lastRate*speedUp
 	e.lastTook, e.lastRate, e.largest = o.took, rate, max(e.largest, o.largest)
+	e.isStepwise = e.isStepwise || waiting > 0 && o.took > 2*period
 	unknown := estimate{lastTook: o.took, lastRate: rate}
 	switch {
 	case paused:
@@ -142,9 +145,9 @@ func (e estimate) inTime(underWay int64, timeLeft time.Duration) bool {
 }
 
 // afterDrain returns the estimate when the queue has run empty. Senders that had too much work would not have let that
-// happen, unless the short queue holds hardly more than the floor or a single send.
+// happen, unless the short queue holds hardly more than the floor, a single send or a single step.
 func (e estimate) afterDrain(target time.Duration, floor int64) estimate {
-	if e.isKnown() && e.workIn(target) > 2*max(floor, e.largest) {
+	if e.isKnown() && !e.isStepwise && e.workIn(target) > 2*max(floor, e.largest) {
 		e.excess = 0
 	}
 	return e

@@ -155,6 +155,25 @@ func TestAnOverloadedStageStaysBusyAndServesALightSender(t *testing.T) {
 	}
 }
 
+// A slow flush confirms a whole short queue at once, which does not show that the overload is over.
+func TestAnOverloadOutlastsAQueueThatOneStepEmpties(t *testing.T) {
+	const flushEvery = 180 * step
+	inSteps := func(s float64) float64 {
+		if time.Duration(math.Round(s*1000))*time.Millisecond%flushEvery != 0 {
+			return 0
+		}
+		return float64(flushEvery / step)
+	}
+	for seed := range uint64(10) {
+		p := &producer{size: 32 << 10, load: steady(1.5)}
+		speed := func(s float64) float64 { return inSteps(s) * (1 + 0.3*math.Sin(s+float64(seed))) }
+		s := &scene{producers: []*producer{p}, speed: speed, judgedFrom: 12 * time.Second, lasts: 40 * time.Second}
+		if s.play(t, seed); p.late > p.stored/50 {
+			t.Errorf("seed %d: %+v", seed, *p)
+		}
+	}
+}
+
 func TestNothingIsRefusedThatWouldBeInTime(t *testing.T) {
 	slowStart := func(s float64) float64 { return min(1, 0.005*math.Exp2(s/0.15)) }
 	uneven := func(s float64) float64 { return 1 - 0.6*math.Sin(s*2*math.Pi) }
