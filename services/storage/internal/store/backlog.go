@@ -41,6 +41,8 @@ type logBacklog struct {
 	// The store's own records may take ownCredit bytes without a wait. They get more when ownFrom is worked off.
 	ownCredit, ownFrom int64
 	refusedAt          time.Time // is when a put last found no room.
+	// refusedPatience is the most time that such a put has had, since the backlog began to shed.
+	refusedPatience time.Duration
 }
 
 type backlogSample struct {
@@ -55,8 +57,9 @@ type backlogState struct {
 	done, lacking, size int64 // done is the value of mark, and the others are bytes.
 	// rate is the bytes that are worked off each second. It is 0 unless the backlog has lately been full for a while.
 	rate float64
-	// sheds says that puts have lately found no room.
-	sheds bool
+	// sheds says that puts have lately found no room, although one of them had the time refusedPatience.
+	sheds           bool
+	refusedPatience time.Duration
 }
 
 // hasEnded reports whether the watermark will not move again. The append then learns why.
@@ -65,13 +68,14 @@ func (s backlogState) hasEnded() bool { return s.mark.Err() != nil }
 func (s backlogState) isFull() bool { return s.lacking >= s.size && !s.hasEnded() }
 
 // drainTime estimates how long the backlog and so many further bytes take. It is 0 if that is unknown. The last put of
-// a burst gets the benefit of the doubt. In a lasting overload, another put makes better use of the room.
-func (s backlogState) drainTime(further int) time.Duration {
+// a burst gets the benefit of the doubt. In a lasting overload, another put makes better use of the room. patience is
+// all the time that the put has had; the refusal of a put with far less time shows no overload.
+func (s backlogState) drainTime(further int, patience time.Duration) time.Duration {
 	if s.rate == 0 {
 		return 0
 	}
 	takes := time.Duration(float64(s.lacking+int64(further)) / s.rate * float64(time.Second))
-	if s.sheds { // The progress comes in steps, and the put may just miss one.
+	if s.sheds && s.refusedPatience > patience*2/3 { // The progress comes in steps, and the put may just miss one.
 		return min(takes*5/4+backlogTime, 2*maxDrainTime)
 	}
 	return min(takes*4/5, maxDrainTime)
@@ -89,7 +93,7 @@ func (b *logBacklog) look() backlogState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, s := time.Now(), backlogState{mark: b.progress()}
-	s.done, s.sheds = s.mark.Load(), now.Sub(b.refusedAt) < sheddingTime
+	s.done, s.sheds, s.refusedPatience = s.mark.Load(), now.Sub(b.refusedAt) < sheddingTime, b.refusedPatience
 	done, end := max(s.done, b.start), b.log.End()
 	for len(b.samples) > 0 && now.Sub(b.samples[0].at) > backlogTime {
 		if b.samples[0].full {
@@ -151,12 +155,16 @@ func (b *logBacklog) awaitRoom(ctx context.Context, p *place, deadline time.Time
 	}
 }
 
-// refuse gives a put the outcome that there is no room for it.
-func (b *logBacklog) refuse(e *entry) {
+// refuse gives a put the outcome that there is no room for it by its deadline.
+func (b *logBacklog) refuse(e *entry, deadline time.Time) {
+	patience := deadline.Sub(e.arrival())
 	e.fail(ErrNoRoom)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.refusedAt = time.Now()
+	if time.Since(b.refusedAt) >= sheddingTime {
+		b.refusedPatience = 0
+	}
+	b.refusedAt, b.refusedPatience = time.Now(), max(b.refusedPatience, patience)
 }
 
 // awaitOwnRoom waits until the store may append a record of its own. These records come one by one, and would get

@@ -105,7 +105,7 @@ func (g *putGroup) awaitRoom(b *logBacklog, p *place, entries []entry, deadlineO
 	switch {
 	case err == nil, soonest.Wait.Unrefusable && errors.Is(err, context.DeadlineExceeded):
 	case errors.Is(err, context.DeadlineExceeded):
-		b.refuse(soonest)
+		b.refuse(soonest, giveUpAt)
 		return false
 	default:
 		soonest.fail(err)
@@ -119,9 +119,9 @@ func (g *putGroup) awaitRoom(b *logBacklog, p *place, entries []entry, deadlineO
 			continue
 		}
 		deadline, afterAppend := deadlineOf(&e.Pending)
-		need := state.drainTime(bytes + e.size)
+		need := state.drainTime(bytes+e.size, deadline.Sub(e.arrival()))
 		if afterAppend && need > 0 && deadline.Sub(g.now) < need && !e.Wait.Unrefusable {
-			b.refuse(e)
+			b.refuse(e, deadline)
 			continue
 		}
 		bytes += e.size

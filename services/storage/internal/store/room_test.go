@@ -139,6 +139,23 @@ func TestNoPutIsRefusedThatCanBeConfirmedInTime(t *testing.T) {
 	}
 }
 
+// A proxy gives a put half of its time if another broker group could take it.
+func TestTheRefusalOfAHastyPutDoesNotMakeABurstAnOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, store.Options{SyncMaster: true}, newSlaves(1))
+		r.thinLink(t)
+		time.AfterFunc(100*time.Millisecond, func() {
+			w := store.Wait{Acks: -1, Deadline: time.Now().Add(sendTime / 2)}
+			if _, err := r.Put(t.Context(), &store.Message{Topic: "T", Body: largeBody}, w); !errors.Is(err, store.ErrNoRoom) {
+				t.Errorf("the hasty put ends with %v", err)
+			}
+		})
+		if got := r.offer(t, 15, 100*time.Millisecond); got.refused.Load()+got.inVain.Load() > 0 {
+			t.Errorf("%d puts are refused, and %d late", got.refused.Load(), got.inVain.Load())
+		}
+	})
+}
+
 func TestOnlyPutsThatWaitForSlavesWaitForTheirRoom(t *testing.T) {
 	for name, c := range map[string]struct {
 		options      store.Options
