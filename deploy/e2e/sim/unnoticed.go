@@ -47,16 +47,17 @@ func (e *episode) restartInTurn(ctx context.Context, m *world.Machine) {
 	}
 	time.Sleep(e.clientPause())
 	// A master that has handed over joins as a slave and then stops, so sends may wait for two saves of a slow witness.
-	// See services/storage/docs/WITNESS.md.
-	if 2*e.witnessTime(e.world.Groups[0]) > unnoticedPause {
-		return
+	// A send can then run out of time. See services/storage/docs/WITNESS.md.
+	bound, judgeSends := e.clientPause(), e.history.Disturbances
+	if saves := 2 * e.witnessTime(e.world.Groups[0]); saves > unnoticedPause {
+		bound, judgeSends = bound+saves, e.history.SlowSends
 	}
 	for _, s := range apps.Streams() {
 		if s.Classic && e.world.LocalRoutes { // the manual says that these clients notice the stop of their proxy
 			continue
 		}
-		e.report(e.history.Disturbances(s.Topic, began, e.clientPause())...)
-		e.report(e.history.Pauses(s.Topic, began, lastMishap(e.world), e.clientPause())...)
+		e.report(judgeSends(s.Topic, began, bound)...)
+		e.report(e.history.Pauses(s.Topic, began, lastMishap(e.world), bound)...)
 	}
 }
 

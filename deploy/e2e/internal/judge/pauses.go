@@ -14,13 +14,20 @@ func (h *History) FailSend(topic string) {
 
 // Disturbances judges the producer of a topic from a time on until now. None of its sends may have failed in all its
 // tries, or have taken longer than a bound.
-func (h *History) Disturbances(topic string, from time.Time, bound time.Duration) (all []Finding) {
+func (h *History) Disturbances(topic string, from time.Time, bound time.Duration) []Finding {
+	all := h.SlowSends(topic, from, bound)
 	defer h.lock()()
 	for _, at := range h.failedSends[topic] {
 		if !at.Before(from) {
 			all = append(all, Findingf(Noticed, "a send to %s has failed at %s", topic, h.clock(at)))
 		}
 	}
+	return all
+}
+
+// SlowSends returns the confirmed sends to a topic, from a time on, that have taken longer than a bound.
+func (h *History) SlowSends(topic string, from time.Time, bound time.Duration) (all []Finding) {
+	defer h.lock()()
 	for _, m := range h.messages {
 		if m.Topic == topic && !m.sent.Before(from) && m.confirmed.Sub(m.sent) > bound {
 			all = append(all, Findingf(Noticed, "the send of %s has taken from %s to %s",
