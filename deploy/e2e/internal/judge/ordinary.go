@@ -133,9 +133,14 @@ func (d *day) judgeGroup(m *message) {
 	if len(m.handouts) > 0 && !m.Unattended {
 		d.judgeWait(who, m, m.handouts[0].received, func() []period {
 			own := slices.Clone(d.absences[m.Topic])
+			isBacklog := period{m.confirmed, m.handouts[0].received}.meetsAny(own)
 			for _, other := range d.handouts {
-				if m.Key != "" && other.message.Topic == m.Topic {
+				switch isSimple := !other.handout.Until.IsZero(); {
+				case other.message.Topic != m.Topic:
+				case m.Key != "":
 					own = append(own, other.occupies())
+				case isBacklog && isSimple && !other.acked.IsZero(): // It asks again when it has acknowledged its batch.
+					own = append(own, period{other.received, other.acked})
 				}
 			}
 			return own

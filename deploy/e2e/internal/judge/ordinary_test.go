@@ -56,6 +56,24 @@ func TestAnOrdinaryDayAllowsOnlyWhatItsStepsExplain(t *testing.T) {
 	}
 }
 
+func TestASimpleConsumerWorksItsBacklogOffAtItsOwnPace(t *testing.T) {
+	for wasAway, want := range map[bool][]Check{true: nil, false: {Noticed}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := story{History: New(), Stored: Stored{Copies: map[string][]string{}}}
+			if wasAway {
+				s.Away(m.Topic, time.Second)
+			}
+			s.send(Message{ID: "first", Topic: m.Topic})
+			s.send(m)
+			first := s.Receive(Handout{ID: "first", Until: time.Now().Add(time.Minute)})
+			<-time.After(6 * time.Second)
+			first.Acked()
+			s.consume(m.ID)
+			wantChecks(t, "a backlog", s.BeyondAllowances(3*time.Second), want...)
+		})
+	}
+}
+
 func TestElections(t *testing.T) {
 	wantChecks(t, "one", CheckElections(broker, "crash", 1, 1))
 	wantChecks(t, "two", CheckElections(broker, "crash", 2, 1), NeedlessElection)
