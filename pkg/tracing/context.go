@@ -8,6 +8,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
+// StateHeader is the header, or the message property, that has a W3C tracestate.
+const StateHeader = "tracestate"
+
 const (
 	parentHeader = "traceparent"
 	// The entry of the header tracestate with which Request marks a parent span that does not exist.
@@ -66,10 +69,16 @@ func Parent(ctx context.Context) string {
 
 // WithParent returns ctx with the span that a W3C traceparent names. If the text is empty or malformed, it returns ctx.
 func WithParent(ctx context.Context, traceParent string) context.Context {
+	return WithParentAndState(ctx, traceParent, "")
+}
+
+// WithParentAndState is WithParent for an application's span, whose W3C tracestate the child spans keep.
+func WithParentAndState(ctx context.Context, traceParent, traceState string) context.Context {
 	if traceParent == "" {
 		return ctx
 	}
-	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{parentHeader: traceParent})
+	carrier := propagation.MapCarrier{parentHeader: traceParent, StateHeader: traceState}
+	return propagation.TraceContext{}.Extract(ctx, carrier)
 }
 
 // RootID returns the id of the root span of a trace that one of Tandem's services has begun.

@@ -259,9 +259,9 @@ func TestOneTraceFromSendToAcknowledgement(t *testing.T) {
 		ctx, parent := r.ctx(), fmt.Sprintf("00-%032x-b7ad6b7169203331-01", 1000+serial.Add(1))
 		switch source {
 		case "header":
-			ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", parent)
+			ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", parent, "tracestate", "vendor=header")
 		case "property":
-			m.UserProperties = map[string]string{"traceparent": parent}
+			m.UserProperties = map[string]string{"traceparent": parent, "tracestate": "vendor=property"}
 		}
 		r.expect(v2.Code_OK)(r.SendMessage(ctx, &v2.SendMessageRequest{Messages: []*v2.Message{m}}))
 		got := other.take(1, &request{})[0]
@@ -291,7 +291,9 @@ func TestOneTraceFromSendToAcknowledgement(t *testing.T) {
 			t.Errorf("no span has the operation type %s", value)
 		}
 	}
-	for _, key := range []string{"messaging.rocketmq.namespace", "messaging.rocketmq.message.group"} {
+	for _, key := range []string{
+		"messaging.rocketmq.namespace", "messaging.rocketmq.message.group", "vendor=header", "vendor=property",
+	} {
 		if !strings.Contains(spans.String(), key) {
 			t.Errorf("no span has %s", key)
 		}

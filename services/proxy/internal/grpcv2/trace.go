@@ -25,7 +25,9 @@ func (s *Server) startCall(ctx context.Context, method string) (context.Context,
 	if s.o.Tracer == nil {
 		return ctx, nil
 	}
-	ctx = tracing.WithParent(ctx, header(ctx, propTraceParent))
+	if parent := header(ctx, propTraceParent); parent != "" {
+		ctx = tracing.WithParentAndState(ctx, parent, header(ctx, tracing.StateHeader))
+	}
 	name := sendSpan
 	if method != "SendMessage" {
 		if !tracing.Recorded(ctx) {
