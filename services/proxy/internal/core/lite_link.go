@@ -133,6 +133,8 @@ func (l *liteLink) takeAnswer(result *coordinator.LiteResult, hasAll bool) {
 	case isNew:
 		l.mayLackCopy = l.mayLackCopy || !result.GetIntact()
 		l.isStale = l.mayLackCopy || len(l.backlog) > 0
+	case !l.isStale && result.GetSafe(): // All that the record has got before is safe too.
+		l.mayLackCopy = false
 	}
 }
 

@@ -63,6 +63,19 @@ func TestACopyIsRepeatedAfterAChangeAtAStandIn(t *testing.T) {
 	}
 }
 
+// The copy may be outdated by then, and would remove lite topics that the member has taken again at another proxy.
+func TestACopyThatHasBecomeSafeIsNotRepeatedAtTheNextMaster(t *testing.T) {
+	for _, isSafe := range []bool{false, true} {
+		m := NewLiteMember(Subscription{"g", "t"}, "c", nil)
+		m.answered(nil, m.repetition(), &coordinator.LiteResult{Token: 7 << 32, Safe: new(false)}, true)
+		m.answered(nil, m.emptyRepetition(), &coordinator.LiteResult{Token: 7 << 32, Safe: &isSafe}, false)
+		m.answered(nil, m.emptyRepetition(), &coordinator.LiteResult{Token: 9 << 32, Safe: new(true), Intact: true}, false)
+		if m.needsCopy(nil) == isSafe {
+			t.Errorf("the copy was safe: %t, and is repeated: %t", isSafe, m.needsCopy(nil))
+		}
+	}
+}
+
 func TestACopyRepeatsNoLiteTopicOnceAChangeHasComeThroughAnotherProxy(t *testing.T) {
 	const record = 7 << 32
 	m := NewLiteMember(Subscription{"g", "t"}, "c", nil)
