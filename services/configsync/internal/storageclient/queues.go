@@ -64,7 +64,8 @@ func (e BoundsByTopic) KnownMax(topic string, queue int32) (int64, error) {
 	return e.Max(topic, queue), nil
 }
 
-func (e BoundsByTopic) hasUnknownMax() bool {
+// HasUnknownMax reports whether KnownMax fails for any queue.
+func (e BoundsByTopic) HasUnknownMax() bool {
 	for _, queues := range e {
 		for _, b := range queues {
 			if b.isMaxUnknown() {
@@ -271,7 +272,7 @@ func (q *Client) EndsAtLogOffset(ctx context.Context, offset int64) (ends Bounds
 		return ends, complete == offset, nil
 	}
 	ends, err = q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
-	if ends.hasUnknownMax() {
+	if ends.HasUnknownMax() {
 		return ends, false, nil
 	}
 	if len(ends) > minCachedTopics {

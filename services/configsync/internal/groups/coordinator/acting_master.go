@@ -201,6 +201,9 @@ func (am *actingMaster) capOffsetsToSharedLog(ctx context.Context, saved *table.
 	if err != nil {
 		return err
 	}
+	if ends.HasUnknownMax() { // That would repeat all archived messages.
+		return storageclient.ErrArchiveUnavailable
+	}
 	own := *am.opts
 	own.Tables = newCappedTables(am.opts.Tables, saved, ends.Max)
 	am.opts = &own

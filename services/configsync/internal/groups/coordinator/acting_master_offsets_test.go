@@ -64,6 +64,28 @@ func TestAStandInSavesAStartForTheLogOfItsOffsets(t *testing.T) {
 	})
 }
 
+// It would take the shared part of each queue for empty, and deliver the whole archive again.
+func TestAStandInWaitsForTheArchiveToPlaceOlderOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		r.commit(6)
+		r.must(r.tables.FlushCommits(t.Context()))
+		snapshot := r.snapshot()
+		r.takeOnlyLog(7)
+		r.slave, r.archived, r.unknown = true, 8, true
+		r.restart(snapshot)
+		pass(actAfter)
+		standsIn := func() bool {
+			_, _ = r.c.servingSession(r.ctx()) // The first call wakes the slave.
+			pass(time.Second)
+			return r.c.session.Load() != nil
+		}
+		r.check(!standsIn(), "it stands in without the archive")
+		r.unknown = false
+		r.check(standsIn() && r.position(0, nil).GetOffset() == 6, "it does not go on at the saved offset")
+	})
+}
+
 func TestNoStandInServesNewerOffsetsOfAnUnknownLog(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.takeOnlyOffsets(4)
