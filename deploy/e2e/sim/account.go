@@ -17,7 +17,9 @@ import (
 
 const (
 	// drainBound has room for several checks of a transaction, and for all attempts of a message.
-	drainBound    = 3 * time.Minute
+	drainBound = 3 * time.Minute
+	// After that, a slow consumer may go on with its backlog, as long as it never pauses for drainPause.
+	drainPause    = 30 * time.Second
 	drainInterval = 5 * time.Second
 	checksumBytes = 1 << 20
 )
@@ -41,7 +43,7 @@ func (r *run) account(ctx context.Context) {
 		if len(open) == 0 && r.world.Archive {
 			open = r.archivesBehind(ctx)
 		}
-		if len(open) == 0 || time.Since(began) > drainBound {
+		if len(open) == 0 || time.Since(began) > drainBound && time.Since(r.history.LastFirstSuccess()) > drainPause {
 			r.report(slices.Concat(open, r.history.Wrong(stored), r.history.LackedByRestores())...)
 			return
 		}

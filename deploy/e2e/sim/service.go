@@ -228,7 +228,12 @@ func (s *situation) mustServeClients() bool {
 // hasLastNode reports whether clients reach a proxy and a node that the episode has not touched. That node has to
 // serve consumers, however many machines are lost, unless the proxy does not know its broker group yet.
 func (s *situation) hasLastNode() bool {
-	hasNode := func(g *world.Group) bool { return !s.views[g].retired && slices.ContainsFunc(g.Nodes, s.untouched) }
+	hasNode := func(g *world.Group) bool {
+		v := s.views[g]
+		// A forced promotion may have removed all probes that were not acknowledged, and then nothing is left to get.
+		hasProbes := v.forced.IsZero() || v.lastPut.Sub(v.forced) > probesLeft
+		return !v.retired && hasProbes && slices.ContainsFunc(g.Nodes, s.untouched)
+	}
 	leadsToNode := func(proxy *world.Machine) bool {
 		return s.untouched(proxy) && slices.ContainsFunc(s.world.GroupsListedBy(proxy), hasNode)
 	}

@@ -71,6 +71,15 @@ func (m *message) consumed() time.Time {
 	return time.Time{}
 }
 
+// LastFirstSuccess returns when a message was last consumed for the first time.
+func (h *History) LastFirstSuccess() (last time.Time) {
+	defer h.lock()()
+	for _, m := range h.messages {
+		last = laterOf(last, m.consumed())
+	}
+	return last
+}
+
 // Wrong returns what has arrived, or is stored, and should not have.
 func (h *History) Wrong(s Stored) (all []Finding) {
 	defer h.lock()()
