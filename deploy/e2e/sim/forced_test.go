@@ -99,8 +99,13 @@ func TestTheOffsetsOfAnOldCopySkipNothing(t *testing.T) {
 				s.await("the slave refuses the copy", func() bool {
 					return strings.Contains(problemsOf(s.cluster.Status(s.t.Context())), "OLD_COPY")
 				})
+				stopInTurn(s.master) // The slave must remember what the copy has told it.
+				stopInTurn(slave)()
 				s.awaitNode(slave)
 				s.promoteNode(slave, true)
+				if form == world.Brokers {
+					proxy = slave
+				}
 				s.consume(proxy, "running", "<kept>")
 			}, func(o *world.Options) { o.Archive = false }) // With an archive, each start begins an epoch.
 		})

@@ -37,8 +37,11 @@ type Stamps struct {
 	Floor int64 `json:"floor"`
 	// Led is the start of the last process that has written to the log as its master, as a stamp.
 	Led int64 `json:"led"`
-	// LedFrom is the log offset at which that process began to write, or an earlier process that has met no peer.
+	// LedFrom is the log offset at which that process began to write. If earlier such processes have met no peer, it
+	// is the offset of the first one.
 	LedFrom int64 `json:"ledFrom"`
+	// OldCopyFrom is the lowest StampNote.DivergedAt of a peer, until this node is in step again.
+	OldCopyFrom *int64 `json:"oldCopyFrom,omitempty"`
 	// Seen has the last stamps of the other nodes of the log LogID, by node id or WitnessStampKey.
 	LogID uint64          `json:"logId"`
 	Seen  map[int64]int64 `json:"seen"`

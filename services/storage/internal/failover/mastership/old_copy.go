@@ -31,8 +31,6 @@ type stampExchange struct {
 	lacked atomic.Int64
 	// writableFrom is Manager.writableFromOffset, for other goroutines than the actor.
 	writableFrom atomic.Int64
-	// oldCopyFrom is the epoch.StampNote.DivergedAt of a peer, until this node is in step again.
-	oldCopyFrom atomic.Pointer[int64]
 	// checkedForWitness is the epoch.StampNote.Checked of the next request to the witness.
 	checkedForWitness         atomic.Int64
 	lackDue, saveDue, pollDue syncx.Wakeup
@@ -79,7 +77,7 @@ func (m *Manager) saveStampsIfDue() {
 // noteWritable records that the node is about to accept writes. A new epoch changes its log even without a put.
 func (m *Manager) noteWritable(w leadershipWon) {
 	m.stamps.writableFrom.Store(w.end)
-	m.stamps.oldCopyFrom.Store(nil)
+	m.stamps.book.ForgetOldCopy()
 	if w.decision.Action == epoch.LeadNow {
 		m.stamps.book.MarkLed(w.end)
 		m.saveStampsIfDue()
@@ -124,10 +122,10 @@ func (m *Manager) takeAnsweredStamps(id int64, n epoch.StampNote) error {
 	// The old stamp keeps this node from truncating for a peer that has diverged, until the node is in step again.
 	switch st := m.State(); {
 	case st.isCurrentMaster || st.upstreamID != epoch.None:
-		m.stamps.oldCopyFrom.Store(nil)
+		m.stamps.book.ForgetOldCopy()
 		m.stamps.book.See(n.LogID, id, n.Own)
 	case n.Diverged:
-		m.stamps.oldCopyFrom.CompareAndSwap(nil, &n.DivergedAt)
+		m.stamps.book.SeeOldCopy(n.DivergedAt)
 	default:
 		m.stamps.book.See(n.LogID, id, n.Own)
 	}

@@ -220,7 +220,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
 			HandedOver: m.promotion != nil && m.promotion.isHandover,
 			Failover:   m.opts.AutoFailover, AllComplete: w.allComplete, HasAllConfirmed: d.HasAllConfirmed,
-			OldCopyFrom: m.stamps.oldCopyFrom.Load(),
+			OldCopyFrom: m.stamps.book.OldCopyFrom(),
 		}))
 	}
 	next.SyncFlush = m.opts.SyncFlush || d.ElectedByWitness

@@ -109,6 +109,31 @@ func (b *StampBook) LedFrom() int64 {
 	return b.stamps.LedFrom
 }
 
+// OldCopyFrom returns epoch.Stamps.OldCopyFrom.
+func (b *StampBook) OldCopyFrom() *int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.stamps.OldCopyFrom
+}
+
+// SeeOldCopy records that a peer is an old copy which has written to its log from an offset on.
+func (b *StampBook) SeeOldCopy(from int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if old := b.stamps.OldCopyFrom; old == nil || from < *old {
+		b.stamps.OldCopyFrom, b.isDirty, b.isUrgent = &from, true, true
+	}
+}
+
+// ForgetOldCopy undoes SeeOldCopy, once this node follows a master or is one.
+func (b *StampBook) ForgetOldCopy() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.stamps.OldCopyFrom != nil {
+		b.stamps.OldCopyFrom, b.isDirty, b.isUrgent = nil, true, true
+	}
+}
+
 // IsDue reports whether there is something to save that has waited for StampInterval, or should not wait at all.
 func (b *StampBook) IsDue() bool {
 	b.mu.Lock()
