@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 // onSettledStages plays a scene on three nodes and on a pair.
@@ -66,6 +67,18 @@ func TestAPairGetsOverAMasterWithAReadOnlyDisk(t *testing.T) {
 		began := time.Now()
 		s.await("a message is confirmed", func() bool { return s.store("<later>") })
 		if took := time.Since(began); took > 8*time.Second {
+			s.t.Errorf("sends have failed for %v", took)
+		}
+	})
+}
+
+// The witness answers nothing while it saves, which must not look as if the candidate had been cut off.
+func TestACandidateGoesOnWhenItsSlowWitnessHasSaved(t *testing.T) {
+	onStage(t, "witness", world.Brokers, func(s *stage) {
+		master, _ := s.settle()
+		s.world.Groups[0].Witness.SetSyncTime(time.Second)
+		master.PowerOff(memfs.OnlySynced)
+		if took := s.timeToPut(s.t.Context(), s.world.Groups[0]); took > 9*time.Second {
 			s.t.Errorf("sends have failed for %v", took)
 		}
 	})

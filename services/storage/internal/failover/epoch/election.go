@@ -205,7 +205,9 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 		since = latest(since, e.candidateWaitStart(s))
 	}
 	if e.rules.enabled(ruleAwake) {
-		since = latest(since, e.connectedSince)
+		if !e.wasElectedTooLate(s) {
+			since = latest(since, e.connectedSince)
+		}
 		if e.wasProcessPaused(s) {
 			return Candidacy{}, false
 		}
@@ -224,6 +226,13 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 	voters := slices.DeleteFunc(e.RespondingPeers(s), func(h PeerState) bool { return !h.Ballot.GrantsVote })
 	stand := Candidacy{Epoch: e.nextCandidacyEpoch(s), VoteCount: len(voters) + 1, Position: place}
 	return stand, e.isQuorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
+}
+
+// wasElectedTooLate reports whether the witness has saved this node's last candidacy, which has begun no epoch. The
+// witness was then silent for its slow disk, and the old master could not go on alone any more.
+func (e *Elector) wasElectedTooLate(s LocalState) bool {
+	saved := e.witnessRecord(s).Epoch
+	return saved == e.lastCandidacyEpoch && saved.Number > s.Lineage.Epochs.Last().Epoch
 }
 
 // awaitsRestoredPeer reports whether this node is empty, while a peer has a log that no epoch has begun yet. That peer
