@@ -64,6 +64,14 @@ func (hs *heartbeats) successorOf(master string) (successor string) {
 	return successor
 }
 
+// leadsBefore reports whether a node has last said that it is the master of an earlier epoch than this one.
+func (hs *heartbeats) leadsBefore(addr string, epoch int64) bool {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	beat := hs.latest[addr]
+	return beat.isLeader && beat.epoch > 0 && beat.epoch < epoch
+}
+
 // confirmMaster waits for the master's next heartbeat, for PollInterval at most. It reports whether all nodes have
 // lately repeated their roles, and only that master leads.
 func (hs *heartbeats) confirmMaster(ctx context.Context, master string) bool {

@@ -30,3 +30,18 @@ func TestOnlyAMasterOfALaterEpochSucceedsARunningMaster(t *testing.T) {
 		})
 	}
 }
+
+func TestAMasterIsKnownToBeOlderThanItsCoordinator(t *testing.T) {
+	hs := newHeartbeats([]string{"old", "slave", "drill"})
+	hs.record("old", heartbeat{isLeader: true, epoch: 2})
+	hs.record("slave", heartbeat{epoch: 2})
+	hs.record("drill", heartbeat{isLeader: true})
+	if !hs.leadsBefore("old", 4) || hs.leadsBefore("old", 2) {
+		t.Error("the master of epoch 2 must count as older only beside a later epoch")
+	}
+	for _, addr := range []string{"slave", "drill", "unknown"} {
+		if hs.leadsBefore(addr, 4) {
+			t.Errorf("%s counts as an older master", addr)
+		}
+	}
+}

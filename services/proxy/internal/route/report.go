@@ -23,6 +23,13 @@ type MasterInfo struct {
 // LastMaster returns the last known master, or nil if none has answered yet.
 func (b *Broker) LastMaster() *MasterInfo { return b.health.lastMaster.Load() }
 
+// HasMasterBefore reports whether sends still go to the master of an earlier epoch, as for a moment after a partition
+// with two masters has ended.
+func (b *Broker) HasMasterBefore(epoch int64) bool {
+	addr, err := b.storage.Carrier().Master()
+	return err == nil && b.health.storageBeats.leadsBefore(addr, epoch)
+}
+
 // refreshMasterInfo asks the master that a poll has found for its MasterInfo, unless that is known. After a failure the
 // next poll asks again.
 func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {

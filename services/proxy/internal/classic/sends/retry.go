@@ -158,6 +158,9 @@ func (c *Conn) putRetry(
 	if requests.CheckTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
+	if b.HasMasterBefore(b.LastCoordinator().GetEpoch()) { // The group goes on in a log that would lack the copy.
+		return nil, client.ErrNoMaster.WithMsg("the proxy has yet to find the master of the group's coordinator")
+	}
 	// The copy keeps its message's trace context.
 	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout)
 	defer cancel()
