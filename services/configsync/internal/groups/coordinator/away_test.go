@@ -138,6 +138,27 @@ func TestAMasterThatHungJoinsWhatItsStandInHasDone(t *testing.T) {
 	})
 }
 
+// The stand-in's offset does not always reach the master, and the member's heartbeats would renew the lease.
+func TestALiteBatchThatWasFinishedAtAStandInHoldsNothingUp(t *testing.T) {
+	inBothPlaces(t, func(r *rig, lead func(masters, standIns []byte)) {
+		r.bind()
+		r.subscribe("one", "a")
+		r.putLite("a", 1)
+		r.expectLite("one", "a0")
+		copied := r.snapshot()
+		pass(saveInterval)
+		masters := r.lastSnapshot()
+		r.loseMaster(copied)
+		lead(masters, r.lastSnapshot())
+		for range 4 {
+			r.expectLite("one", "")
+			pass(10 * time.Second)
+		}
+		pass(10 * time.Second)
+		r.expectLite("one", "a0")
+	})
+}
+
 func TestAStandInThatWasAwayUndoesNoReset(t *testing.T) {
 	inBothPlaces(t, func(r *rig, lead func(masters, standIns []byte)) {
 		r.put("T", 0, 3)

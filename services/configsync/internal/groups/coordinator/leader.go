@@ -112,6 +112,7 @@ func (ld *leader) mergeActingSnapshots(ctx context.Context) {
 		}
 		ld.groupMeta.StartTimes.Merge(&st.Meta.StartTimes)
 		ld.mergeClassicState(st)
+		ld.doubtLiteLeases()
 		for _, x := range slices.DeleteFunc(st.Subscriptions, isOfLiteTopic) {
 			ld.mergeSubscription(x)
 		}

@@ -80,6 +80,20 @@ func (s *session) resumeLiteGroups(from *lite.SavedGroups) {
 	}
 }
 
+// doubtLiteLeases is called when an acting master has served. Its progress in lite topics is not merged, and an expiry
+// discards its offsets there. A batch that was finished there would stay with its member, which renews it.
+func (s *session) doubtLiteLeases() {
+	for _, g := range s.allGroups() {
+		g.mu.Lock()
+		for _, sub := range g.subs {
+			if sub.isLite() {
+				sub.queues[0].DoubtReports(s.now())
+			}
+		}
+		g.mu.Unlock()
+	}
+}
+
 func (s *session) describeInheritedSnapshot(found foundSnapshots) lite.SnapshotOrigin {
 	from := found.newest
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.

@@ -111,6 +111,9 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 	s.lite.inheritedSnapshot = s.describeInheritedSnapshot(found)
 	s.resumeSubscriptions(state, missedGeneration)
 	s.resumeLiteGroups(&state.Lite)
+	if slices.ContainsFunc(found.othersOfEpoch, (*snapshot.Snapshot).IsFromActingMaster) {
+		s.doubtLiteLeases()
+	}
 	if from.LastDeliveryID > 0 { // Skip the numbers that a crash has lost, or that other sessions may use.
 		s.receipts.lastDeliveryID.Store(from.LastDeliveryID + 1<<32 + rand.Uint64N(1<<40))
 	}

@@ -27,6 +27,16 @@ func (q *Queue) EndRecoveryWait(hold int64) {
 	}
 }
 
+// DoubtReports says that another coordinator may have taken reports about the present leases, which nobody repeats.
+func (q *Queue) DoubtReports(now int64) {
+	for i := range q.openEntries {
+		if e := &q.openEntries[i]; e.isHeld() {
+			e.lease.markChanged()
+			e.lease.acksUncertainSince, e.lease.spansEarlierCrash, q.nextDeadline = max(now, 1), true, 0
+		}
+	}
+}
+
 // ShortenRecoveryWait shortens the wait for the restored leases that were active since a time shortly before the crash.
 // Their acknowledgements are the likeliest to be lost. An older lease belongs to a slow listener, and keeps its wait.
 func (q *Queue) ShortenRecoveryWait(since int64) {
