@@ -160,6 +160,9 @@ func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 		time.Sleep(e.between(0, settleTime))
 		cost = p.meanwhile.play(e, ctx, g)
 		o.Settled, o.LeastShare = cost.at.Add(max(cost.pauses[g], plannedPause)+settleTime), leastDisturbedShare
+		if cost.proxy { // The consumer finds another proxy after a request's time, and its link has little to spare.
+			o.CatchUp = requestTime
+		}
 	})
 	cost.queued = settleTime
 	if len(o.Sends) == 0 {

@@ -72,6 +72,8 @@ type Overload struct {
 	Settled, Recognized, End time.Time
 	// Patience is how long a confirmed message may wait for its consumer, and how long after End sends may fail.
 	Patience time.Duration
+	// CatchUp is how long after Settled the consumer may still read what it has missed without a proxy.
+	CatchUp time.Duration
 }
 
 func (o Overload) covers(t time.Time) bool { return !t.Before(o.Settled) && t.Before(o.End) }
@@ -101,7 +103,7 @@ func (o Overload) Check() (found []Finding) {
 	found = append(found, o.Sends.find(ClientStalls, fmt.Sprint("have waited for their consumer for over ", o.Patience),
 		func(s LoadSend) bool {
 			isLate := s.Consumed.IsZero() || s.Consumed.Sub(s.Answered) > o.Patience
-			return s.Confirmed && !s.Light && !s.Sent.Before(o.Settled) && isLate
+			return s.Confirmed && !s.Light && s.Sent.Sub(o.Settled) >= o.CatchUp && isLate
 		})...)
 	return append(found, o.Sends.find(NoRecovery, fmt.Sprintf("have failed %v after the overload, or later", o.Patience),
 		func(s LoadSend) bool { return !s.Confirmed && s.Sent.Sub(o.End) > o.Patience })...)
