@@ -97,6 +97,9 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 	}
 	change.Group, change.Topic, change.ClientId, change.CopyId = m.Group, m.Topic, m.clientID, m.copyID
 	return m.calls.Do(ctx, func() error {
+		if change.GetReplace() {
+			m.dropUnlistedSubscriptions(change.GetAdd())
+		}
 		m.prepare(ctx, t, change.GetReplace())
 		m.expire(time.Now())
 		if change.GetReplace() && m.isOvertaken(change.GetAdd(), time.Now()) {

@@ -87,6 +87,25 @@ func (m *LiteMember) noteDelivery(b *route.Broker, change *coordinator.LiteChang
 	note(change.GetRemove(), owedRemoval)
 }
 
+// dropUnlistedSubscriptions takes from the backlogs the subscriptions that a later list lacks. The client has lost or
+// given up those lite topics at another proxy, and their delivery would take them from the present holder.
+func (m *LiteMember) dropUnlistedSubscriptions(list []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var listed map[string]bool
+	for _, l := range m.links {
+		if len(l.backlog) > 0 && listed == nil {
+			listed = make(map[string]bool, len(list))
+			for _, name := range list {
+				listed[name] = true
+			}
+		}
+		maps.DeleteFunc(l.backlog, func(name string, c owedChange) bool {
+			return c.kind == owedSubscription && !listed[name] && time.Since(c.at) > overtakeTime
+		})
+	}
+}
+
 // isSettled reports whether a change needs no place in the backlog.
 func isSettled(result *coordinator.LiteResult) bool {
 	return result.GetToken() != 0 && result.GetSafe()

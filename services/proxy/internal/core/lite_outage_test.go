@@ -52,6 +52,7 @@ type liteWorld struct {
 
 	mu      sync.Mutex
 	names   map[string]bool // the member's lite topics at the master
+	added   []string        // the names of all additions
 	changes uint64
 }
 
@@ -128,6 +129,7 @@ func (w *liteWorld) SyncLite(_ context.Context, change *coordinator.LiteChange) 
 	maps.DeleteFunc(w.names, func(name string, _ bool) bool {
 		return change.GetReplace() || slices.Contains(change.GetRemove(), name)
 	})
+	w.added = append(w.added, change.GetAdd()...)
 	for _, name := range change.GetAdd() {
 		w.names[name] = true
 	}
@@ -251,6 +253,19 @@ func TestAListUndoesNoUnsubscriptionThatHasOvertakenItAtANewCopy(t *testing.T) {
 		w.sync(&coordinator.LiteChange{Add: []string{"x", "y"}, Replace: true})
 		if got := w.receive(true); got != "xy" {
 			t.Errorf("after a later list it gets %q, want xy", got)
+		}
+	})
+}
+
+// The late subscription would take the lite topic from the member to which this one has lost it meanwhile.
+func TestAListOverrulesABacklogBeforeThatIsDelivered(t *testing.T) {
+	inLiteWorld(t, 1, func(w *liteWorld) {
+		w.sync(&coordinator.LiteChange{Add: []string{"lost"}, Asked: true}) // No answer of this master is safe.
+		<-time.After(2 * overtakeTime)
+		w.added = nil
+		w.sync(&coordinator.LiteChange{Add: []string{"own"}, Replace: true})
+		if slices.Contains(w.added, "lost") {
+			t.Errorf("the coordinator has got %v", w.added)
 		}
 	})
 }
