@@ -133,12 +133,25 @@ func (h *History) undoneMove(m *message) []Finding {
 	return nil
 }
 
+// mayNameOtherPart reports whether the numeric offset of a move may refer to a part of a message's lite topic in another
+// broker group, which had reached that offset first (deploy/docs/guides/lite-topics.md).
+func (h *History) mayNameOtherPart(move liteMove, m *message) bool {
+	own := m.onlyCopy()
+	reachedFirst := func(r *seenRecord) bool {
+		return r.broker != own.broker && r.liteOffset()+1 >= move.start.Offset && !r.Stored.After(own.Stored)
+	}
+	return move.start.Offset > 0 && slices.ContainsFunc(h.byKey[m.orderingKey()], func(other *message) bool {
+		return slices.ContainsFunc(other.queued(), reachedFirst)
+	})
+}
+
 // beforeStart returns the messages that have come although a move in their lite topic had passed them.
 func (h *History) beforeStart() (all []Finding) {
 	for _, d := range h.handouts {
 		m := d.message
 		for _, move := range h.movesOf(m) {
-			if len(move.names) == 0 || !move.to.Before(d.handout.Asked) || m.hasRetry() || !h.isBinding(move, m) {
+			if len(move.names) == 0 || !move.to.Before(d.handout.Asked) || m.hasRetry() || !h.isBinding(move, m) ||
+				h.mayNameOtherPart(move, m) {
 				continue
 			}
 			found := func(other *message, _ *seenRecord) bool { return h.isBinding(move, other) }
