@@ -172,6 +172,31 @@ func TestTheOrderOfPriorities(t *testing.T) {
 			lowFirst(s)
 		})
 	}
+	behindPoison := func(isArchived, isDeadBefore bool) func(story) {
+		return func(s story) {
+			deadLetter := Record{ID: "poison", Topic: "%DLQ%t", Retry: true}
+			s.send(Message{ID: "poison", Topic: "t", Prioritized: true, Priority: 1})
+			s.work("x", "poison")
+			if isDeadBefore {
+				s.store("a", deadLetter)
+			}
+			backlog(2, ledByA, func(s story) {
+				if isArchived {
+					s.SeeLog(broker, "a", 1, nil)
+				}
+				s.pass(2, ledByA)
+				s.work("x", "low")
+				if !isDeadBefore {
+					s.store("a", deadLetter)
+				}
+				s.work("x", "high")
+			})(s)
+		}
+	}
+	tell(t, "", map[string]func(story){"a dead letter is copied from the archive": behindPoison(true, false)})
+	tell(t, PassedOver, map[string]func(story){
+		"it is copied from the local log": behindPoison(false, false), "it was copied before": behindPoison(true, true),
+	})
 	tell(t, "", map[string]func(story){"a frozen leader has just served an old request": afterAFreeze(5)})
 	tell(t, PassedOver, map[string]func(story){"that lease has run out": afterAFreeze(12)})
 	tell(t, "", map[string]func(story){"the promoted node lacked it": backlog(2, ledByB, promotedAndBack)})

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -78,12 +79,16 @@ func (h *History) hasJustWoken(broker string, at time.Time) bool {
 	return false
 }
 
-// waitsForArchive reports whether the queue of a record has had a message to hand out that had left the local log. A
-// queue pauses while the archive is asked, and the other queues go on.
+// waitsForArchive reports whether the queue of a record has had a message that had left the local log, to hand out or
+// to copy to the dead letters. A queue pauses while the archive is asked, and the other queues go on.
 func (h *History) waitsForArchive(record *seenRecord, receive period) bool {
 	inQueue := func(r *seenRecord) bool { return r.orderedQueue() == record.orderedQueue() }
+	isLaterDeadLetter := func(r *seenRecord) bool {
+		return strings.HasPrefix(r.Topic, "%DLQ%") && r.Stored.Add(time.Millisecond).After(receive.from)
+	}
 	return slices.ContainsFunc(h.handouts, func(d *Delivery) bool {
-		return d.message.Topic == record.Topic && d.received.After(receive.from) &&
+		isReadLater := d.received.After(receive.from) || slices.ContainsFunc(d.message.records, isLaterDeadLetter)
+		return d.message.Topic == record.Topic && isReadLater &&
 			slices.ContainsFunc(d.message.queued(), inQueue) && h.removedBy(d.message, receive.to)
 	})
 }
