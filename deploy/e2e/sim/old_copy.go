@@ -69,6 +69,9 @@ func (e *episode) startFromOldCopy(ctx context.Context, g *world.Group) impact {
 	}
 	if own := e.groupOf(c.machine); own != nil && cost.outdated > 0 {
 		e.history.StartOldCopy(own.Name, c.taken)
+		if ofMaster {
+			e.history.LeadFromOldCopy(own.Name, c.taken)
+		}
 	}
 	for _, h := range append(returning, reverted) {
 		e.heal(h)

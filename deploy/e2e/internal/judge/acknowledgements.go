@@ -48,6 +48,19 @@ func (h *History) StartOldCopy(broker string, taken time.Time) {
 	h.outdated = append(h.outdated, brokerPeriod{broker, period{taken, time.Now()}})
 }
 
+// LeadFromOldCopy notes that a master starts with the tables of an earlier time, and that no peer can recognise that.
+func (h *History) LeadFromOldCopy(broker string, taken time.Time) {
+	defer h.lock()()
+	h.outdatedMasters = append(h.outdatedMasters, brokerPeriod{broker, period{taken, time.Now()}})
+}
+
+// oldMasterLacks reports whether a master has started from a copy that may lack a change.
+func (h *History) oldMasterLacks(broker string, changed time.Time) bool {
+	return slices.ContainsFunc(h.outdatedMasters, func(p brokerPeriod) bool {
+		return p.broker == broker && p.meets(period{changed, changed})
+	})
+}
+
 // oldCopyLacks reports whether an old copy has started by a time, and may lack what was saved in a period.
 func (h *History) oldCopyLacks(broker string, saved period, by time.Time) bool {
 	return slices.ContainsFunc(h.outdated, func(p brokerPeriod) bool {

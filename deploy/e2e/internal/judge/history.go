@@ -21,14 +21,16 @@ type History struct {
 	misses    map[string][]period // by topic
 	risks     map[string][]period // by broker group
 	// outdated has the times whose acknowledgements an old copy of a node lacks.
-	outdated    []brokerPeriod
-	failedSends map[string][]time.Time // by topic
-	resets      []Reset
-	allowances  []Allowance
-	audiences   []*Audience
-	members     []*LiteMember
-	states      map[string][]State // by broker group
-	changes     map[Entry]change
+	outdated []brokerPeriod
+	// outdatedMasters has those of them in which the copy is that of the master.
+	outdatedMasters []brokerPeriod
+	failedSends     map[string][]time.Time // by topic
+	resets          []Reset
+	allowances      []Allowance
+	audiences       []*Audience
+	members         []*LiteMember
+	states          map[string][]State // by broker group
+	changes         map[Entry]change
 
 	logs         map[string]*logs // by broker group
 	splits       []period

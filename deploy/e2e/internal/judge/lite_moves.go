@@ -133,11 +133,14 @@ func (h *History) undoneMove(m *message) []Finding {
 	return nil
 }
 
-// mayNameOtherPart reports whether the numeric offset of a move may refer to a part of a message's lite topic in another
-// broker group, which had reached that offset first (deploy/docs/guides/lite-topics.md).
+// mayNameOtherPart reports whether the numeric offset of a move may refer to a part of a message's lite topic in
+// another broker group, which had reached that offset first (deploy/docs/guides/lite-topics.md).
 func (h *History) mayNameOtherPart(move liteMove, m *message) bool {
 	own := m.onlyCopy()
 	reachedFirst := func(r *seenRecord) bool {
+		if expiry := h.expiryOf(r); expiry != nil && expiry.Stored.Before(move.from) {
+			return false
+		}
 		return r.broker != own.broker && r.liteOffset()+1 >= move.start.Offset && !r.Stored.After(own.Stored)
 	}
 	return move.start.Offset > 0 && slices.ContainsFunc(h.byKey[m.orderingKey()], func(other *message) bool {

@@ -102,8 +102,8 @@ func (o Overload) Check() (found []Finding) {
 	}
 	found = append(found, o.Sends.find(ClientStalls, fmt.Sprint("have waited for their consumer for over ", o.Patience),
 		func(s LoadSend) bool {
-			isLate := s.Consumed.IsZero() || s.Consumed.Sub(s.Answered) > o.Patience
-			return s.Confirmed && !s.Light && s.Sent.Sub(o.Settled) >= o.CatchUp && isLate
+			isLate := s.Consumed.Sub(s.Answered) > o.Patience && s.Sent.Sub(o.Settled) >= o.CatchUp
+			return s.Confirmed && !s.Light && !s.Sent.Before(o.Settled) && (s.Consumed.IsZero() || isLate)
 		})...)
 	return append(found, o.Sends.find(NoRecovery, fmt.Sprintf("have failed %v after the overload, or later", o.Patience),
 		func(s LoadSend) bool { return !s.Confirmed && s.Sent.Sub(o.End) > o.Patience })...)

@@ -60,7 +60,7 @@ func (h *History) CheckTables(found map[Entry]bool) (all []Finding) {
 		states := h.states[e.Broker]
 		isKept := c.found || c.firm && !forcedOut(states, c.at) || changeKept(states, c.at)
 		// A snapshot that no peer could recognize is among the known limits (deploy/docs/concepts/known-limits.md).
-		if isKept && !h.oldCopyLacks(e.Broker, period{c.at, c.at}, time.Now()) {
+		if isKept && !h.oldMasterLacks(e.Broker, c.at) {
 			verb := map[bool]string{true: "created", false: "deleted"}[c.exists]
 			all = append(all, Findingf(TableUndone, "%s was %s in %s at %s, and that is undone",
 				e.Name, verb, e.Broker, h.clock(c.at)))

@@ -116,7 +116,8 @@ func (l *Log) unit(i raft.Index) (u entry.Unit, ok bool, err error) {
 		return u, false, ErrTruncating.With("index", i)
 	}
 	defer f.Release()
-	// After a truncation, an append may be writing this unit. A later truncation waits for the lease.
+	// After a truncation, an append may be writing this unit. A later truncation waits for the lease. Recovery
+	// precedes every truncation, and has to read beyond the last entry.
 	if i > l.Last() && l.gen.Load() > 0 {
 		return u, false, ErrTruncating.With("index", i)
 	}

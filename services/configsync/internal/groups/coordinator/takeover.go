@@ -146,7 +146,7 @@ func (s *session) mergeSnapshots(
 		if from.IsFromActingMaster() {
 			s.mergeClassicState(other)
 		}
-		// No acting master serves lite topics, and what an older snapshot has of one may be of its earlier incarnation.
+		// No acting master leases lite topics, and what an older snapshot has of one may be of its earlier incarnation.
 		other.Subscriptions = slices.DeleteFunc(other.Subscriptions, isOfLiteTopic)
 		newest.Merge(other, s.hasOffsets)
 	}
