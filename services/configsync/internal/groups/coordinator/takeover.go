@@ -69,12 +69,7 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 		}
 	}
 	if from.Data == nil {
-		// A group's start is saved before it gets a message, so without offsets no member can hold one.
-		s.takeover.afterCrash = hasOffsets
-		if s.truncations.last.ID != 0 {
-			s.truncations.chain = position.TruncationChain{{LogOffset: s.truncations.last.LogOffset}}
-		}
-		s.restoreLocks(nil, !s.takeover.afterCrash, 0)
+		s.startWithoutSnapshot(hasOffsets)
 		return nil
 	}
 	s.inheritReceiptIssuers(from, shared)
@@ -118,6 +113,15 @@ func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Rol
 		s.receipts.lastDeliveryID.Store(from.LastDeliveryID + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
+}
+
+func (s *session) startWithoutSnapshot(hasOffsets bool) {
+	// A group's start is saved before it gets a message, so without offsets no member can hold one.
+	s.takeover.afterCrash = hasOffsets
+	if s.truncations.last.ID != 0 {
+		s.truncations.chain = position.TruncationChain{{LogOffset: s.truncations.last.LogOffset}}
+	}
+	s.restoreLocks(nil, !s.takeover.afterCrash, 0)
 }
 
 func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {

@@ -216,12 +216,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 		}
 		m.dropFollowers(ErrNewEpoch)
 		next = epoch.AfterEpochStart(m.lineage, end, m.log.Flushed().Load(), d, m.opts.MasterRole)
-		succession = new(epoch.SuccessionOf(epoch.Takeover{
-			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
-			HandedOver: m.promotion != nil && m.promotion.isHandover,
-			Failover:   m.opts.AutoFailover, AllComplete: w.allComplete, HasAllConfirmed: d.HasAllConfirmed,
-			OldCopyFrom: m.stamps.book.OldCopyFrom(),
-		}))
+		succession = new(m.successionOf(w))
 	}
 	next.SyncFlush = m.opts.SyncFlush || d.ElectedByWitness
 	if err := m.saveLineage(next); err != nil {
@@ -254,6 +249,16 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	}
 	m.finishMasterChange()
 	return nil
+}
+
+// successionOf says how the epoch that is about to begin follows the last one.
+func (m *Manager) successionOf(w leadershipWon) epoch.Succession {
+	return epoch.SuccessionOf(epoch.Takeover{
+		Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
+		HandedOver: m.promotion != nil && m.promotion.isHandover,
+		Failover:   m.opts.AutoFailover, AllComplete: w.allComplete, HasAllConfirmed: w.decision.HasAllConfirmed,
+		OldCopyFrom: m.stamps.book.OldCopyFrom(),
+	})
 }
 
 func (m *Manager) logWritable(w leadershipWon) {
