@@ -22,7 +22,7 @@ type History struct {
 	risks     map[string][]period // by broker group
 	// outdated has the times whose acknowledgements an old copy of a node lacks.
 	outdated []brokerPeriod
-	// outdatedMasters has those of them in which the copy is that of the master.
+	// outdatedMasters has the times whose changes of tables an old copy of a master lacks.
 	outdatedMasters []brokerPeriod
 	failedSends     map[string][]time.Time // by topic
 	resets          []Reset
