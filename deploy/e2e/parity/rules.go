@@ -86,9 +86,11 @@ func uselessHandle(f finding) bool {
 
 func lostWhenSentOn(f finding) bool {
 	relay := f.scenario.Consumers[0]
-	isRetried := f.step().Fails > 0 && relay.Retries != 0
-	isCommittedByGRPC := f.scenario.Sender == grpc && f.step().Local == commit
-	if f.step().How != transaction || relay.Kind != push || relay.Relay != "same" || !isRetried && !isCommittedByGRPC {
+	isRetried := relay.Kind == push && f.step().Fails > 0 && relay.Retries != 0
+	// A classic consumer's copy is a half message of the first topic's producer group. RocketMQ's proxy files the check
+	// under that group, and looks for a gRPC producer's answer under the topic of the copy.
+	isCheckedByGRPC := f.scenario.Sender == grpc && !relay.byGRPC()
+	if f.step().How != transaction || relay.Relay != "same" || !isRetried && !isCheckedByGRPC {
 		return false
 	}
 	lost := f.onRocket.facts[subject{deliveryKind, f.scenario.Consumers[1].Name, f.label, ""}] == nil
