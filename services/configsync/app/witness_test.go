@@ -46,7 +46,7 @@ func TestAPairLeavesTheAcksOfCopiesToItsStorage(t *testing.T) {
 
 	// The proxy asks about each classic retry that no slave has.
 	f.bePair(0, true)
-	held, err := s.ConfirmCopy(ctx, "G", "T", &client.Result{Status: client.StatusOK, Offset: 999, Size: 1})
+	held, err := s.ConfirmCopy(ctx, "G", "T", &client.Result{Status: client.StatusOK, Offset: 999, Size: 1}, 0)
 	if held || err != nil {
 		t.Errorf("a readable copy is held: %v, %v", held, err)
 	}

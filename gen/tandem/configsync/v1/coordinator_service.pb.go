@@ -1509,7 +1509,9 @@ type ConfirmCopyRequest struct {
 	// The end of the copy in the log, bytes.
 	CopyEnd int64 `protobuf:"varint,3,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
 	// The lite topic from which the original was delivered, or empty.
-	LiteTopic     string `protobuf:"bytes,4,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
+	LiteTopic string `protobuf:"bytes,4,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
+	// The epoch of the master to which the put went first, or 0. A later master that may lack the copy refuses it.
+	CopyEpoch     int64 `protobuf:"varint,5,opt,name=copy_epoch,json=copyEpoch,proto3" json:"copy_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1570,6 +1572,13 @@ func (x *ConfirmCopyRequest) GetLiteTopic() string {
 		return x.LiteTopic
 	}
 	return ""
+}
+
+func (x *ConfirmCopyRequest) GetCopyEpoch() int64 {
+	if x != nil {
+		return x.CopyEpoch
+	}
+	return 0
 }
 
 type ConfirmCopyResponse struct {
@@ -2851,13 +2860,15 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\aconfirm\x18\x05 \x01(\bR\aconfirm\x12\x1f\n" +
 	"\vkeeps_queue\x18\x06 \x01(\bR\n" +
 	"keepsQueue\x12\x19\n" +
-	"\bepoch_id\x18\a \x01(\x06R\aepochId\"z\n" +
+	"\bepoch_id\x18\a \x01(\x06R\aepochId\"\x99\x01\n" +
 	"\x12ConfirmCopyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
 	"\bcopy_end\x18\x03 \x01(\x03R\acopyEnd\x12\x1d\n" +
 	"\n" +
-	"lite_topic\x18\x04 \x01(\tR\tliteTopic\")\n" +
+	"lite_topic\x18\x04 \x01(\tR\tliteTopic\x12\x1d\n" +
+	"\n" +
+	"copy_epoch\x18\x05 \x01(\x03R\tcopyEpoch\")\n" +
 	"\x13ConfirmCopyResponse\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\bR\x04held\"\xbd\x01\n" +
 	"\fSubscription\x12\x14\n" +

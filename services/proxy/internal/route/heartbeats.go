@@ -64,12 +64,14 @@ func (hs *heartbeats) successorOf(master string) (successor string) {
 	return successor
 }
 
-// leadsBefore reports whether a node has last said that it is the master of an earlier epoch than this one.
-func (hs *heartbeats) leadsBefore(addr string, epoch int64) bool {
+// epochLedBy returns the epoch of which a node has last said that it is the master, or 0.
+func (hs *heartbeats) epochLedBy(addr string) int64 {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	beat := hs.latest[addr]
-	return beat.isLeader && beat.epoch > 0 && beat.epoch < epoch
+	if beat := hs.latest[addr]; beat.isLeader {
+		return beat.epoch
+	}
+	return 0
 }
 
 // confirmMaster waits for the master's next heartbeat, for PollInterval at most. It reports whether all nodes have

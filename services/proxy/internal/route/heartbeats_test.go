@@ -31,17 +31,14 @@ func TestOnlyAMasterOfALaterEpochSucceedsARunningMaster(t *testing.T) {
 	}
 }
 
-func TestAMasterIsKnownToBeOlderThanItsCoordinator(t *testing.T) {
+func TestOnlyAMasterLeadsAnEpoch(t *testing.T) {
 	hs := newHeartbeats([]string{"old", "slave", "drill"})
 	hs.record("old", heartbeat{isLeader: true, epoch: 2})
 	hs.record("slave", heartbeat{epoch: 2})
 	hs.record("drill", heartbeat{isLeader: true})
-	if !hs.leadsBefore("old", 4) || hs.leadsBefore("old", 2) {
-		t.Error("the master of epoch 2 must count as older only beside a later epoch")
-	}
-	for _, addr := range []string{"slave", "drill", "unknown"} {
-		if hs.leadsBefore(addr, 4) {
-			t.Errorf("%s counts as an older master", addr)
+	for addr, want := range map[string]int64{"old": 2, "slave": 0, "drill": 0, "unknown": 0} {
+		if got := hs.epochLedBy(addr); got != want {
+			t.Errorf("%s leads epoch %d, want %d", addr, got, want)
 		}
 	}
 }

@@ -23,11 +23,14 @@ type MasterInfo struct {
 // LastMaster returns the last known master, or nil if none has answered yet.
 func (b *Broker) LastMaster() *MasterInfo { return b.health.lastMaster.Load() }
 
-// HasMasterBefore reports whether sends still go to the master of an earlier epoch, as for a moment after a partition
-// with two masters has ended.
-func (b *Broker) HasMasterBefore(epoch int64) bool {
+// MasterEpoch returns the epoch of the master to which sends go, or 0 if it is unknown. It is lower than the
+// coordinator's epoch for a moment after a partition with two masters has ended.
+func (b *Broker) MasterEpoch() int64 {
 	addr, err := b.storage.Carrier().Master()
-	return err == nil && b.health.storageBeats.leadsBefore(addr, epoch)
+	if err != nil {
+		return 0
+	}
+	return b.health.storageBeats.epochLedBy(addr)
 }
 
 // refreshMasterInfo asks the master that a poll has found for its MasterInfo, unless that is known. After a failure the

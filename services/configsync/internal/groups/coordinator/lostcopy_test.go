@@ -1,9 +1,11 @@
 package coordinator
 
 import (
+	"errors"
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
@@ -37,6 +39,36 @@ func TestAMessageWhoseDeadLetterIsLostIsDeliveredAgain(t *testing.T) {
 					&configsyncv1.Settlement{Handle: held[1].handle, Outcome: acked, CopyEnd: copyEnd, CopyEpoch: held[1].Epoch})
 				c.change(r, r.snapshot())
 				r.expect(&request{}, c.want...)
+			})
+		})
+	}
+}
+
+// A classic consumer's retry is put first and confirmed afterwards, and the master can change in between.
+func TestANewMasterConfirmsNoCopyThatItMayLack(t *testing.T) {
+	const sharedEnd = 10
+	for name, c := range map[string]struct {
+		copyEnd                         int64
+		isLossless, isElected, isDenied bool
+	}{
+		"in the shared log":        {copyEnd: sharedEnd},
+		"after a forced promotion": {copyEnd: sharedEnd + 1, isDenied: true},
+		"after an election":        {copyEnd: sharedEnd + 1, isLossless: true, isElected: true, isDenied: true},
+		"after a handover":         {copyEnd: sharedEnd + 1, isLossless: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTwoSlaves(t, func(r *rig) {
+				former, saved := r.lineage.Last().Epoch, r.snapshot()
+				r.stop()
+				r.failover, r.succession = c.isElected, &storagev1.Succession{PreviousEpoch: former, Complete: c.isLossless}
+				r.restart(saved, sharedEnd)
+				r.replicate(2*sharedEnd, 2*sharedEnd)
+				req := &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: c.copyEnd, CopyEpoch: former}
+				_, err := r.c.ConfirmCopy(r.ctx(), req)
+				r.check(c.isDenied == errors.Is(err, errNoSlaves) && c.isDenied == (err != nil), "the former epoch: %v", err)
+				req.CopyEpoch = r.lineage.Last().Epoch
+				_, err = r.c.ConfirmCopy(r.ctx(), req)
+				r.must(err)
 			})
 		})
 	}

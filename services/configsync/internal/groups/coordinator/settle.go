@@ -28,6 +28,8 @@ var (
 	errNoSlaves   = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED",
 		"too few slaves are in sync to confirm a copy").
 		WithRemedy("start the slaves; until then failed messages stay in their queue")
+	errCopyAtFormerMaster = errNoSlaves.WithMsg("the master has changed, and the new one may lack the copy").
+				WithRemedy("store the copy again")
 )
 
 // isDeliveryCancelled reports whether a handle was refused because a reset, or the loss of a part of the log, has ended

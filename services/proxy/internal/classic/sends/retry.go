@@ -158,7 +158,8 @@ func (c *Conn) putRetry(
 	if requests.CheckTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
-	if b.HasMasterBefore(b.LastCoordinator().GetEpoch()) { // The group goes on in a log that would lack the copy.
+	epoch := b.MasterEpoch()
+	if epoch > 0 && epoch < b.LastCoordinator().GetEpoch() { // The group goes on in a log that would lack the copy.
 		return nil, client.ErrNoMaster.WithMsg("the proxy has yet to find the master of the group's coordinator")
 	}
 	// The copy keeps its message's trace context.
@@ -170,7 +171,7 @@ func (c *Conn) putRetry(
 		return nil, err
 	}
 	result := results[0]
-	if err := c.confirmRetry(ctx, b, group, origin, result); err != nil {
+	if err := c.confirmRetry(ctx, b, group, origin, result, epoch); err != nil {
 		return nil, err
 	}
 	result.Status, result.Reason = client.StatusOK, ""
@@ -179,11 +180,14 @@ func (c *Conn) putRetry(
 
 // confirmRetry returns nil if a group may go on past the original of a stored retry. Unless all slaves have the retry,
 // the coordinator first holds the group's offsets for a master that lacks it.
-func (c *Conn) confirmRetry(ctx context.Context, b *brokers.Broker, group, origin string, put *client.Result) error {
+// epoch is the epoch of the master when the put began.
+func (c *Conn) confirmRetry(
+	ctx context.Context, b *brokers.Broker, group, origin string, put *client.Result, epoch int64,
+) error {
 	var err error
 	switch acked := put.GetAckedSlaves(); {
 	case put.GetStatus() != client.StatusOK || acked == 0:
-		_, err = b.Coordinator.ConfirmCopy(ctx, group, origin, put)
+		_, err = b.Coordinator.ConfirmCopy(ctx, group, origin, put, epoch)
 		readable := put.GetStatus() == client.StatusOK || put.GetStatus() == client.StatusSlaveNotAvailable
 		if err != nil && (!readable || errors.Is(err, coordinator.ErrCopyNotConfirmed)) {
 			return err
@@ -192,7 +196,7 @@ func (c *Conn) confirmRetry(ctx context.Context, b *brokers.Broker, group, origi
 		call, cancel := context.WithTimeout(ctx, holdTimeout)
 		defer cancel()
 		// If the coordinator is gone, the next one learns of the retry when it checks the client's positions.
-		_, _ = b.Coordinator.ConfirmCopy(call, group, origin, put)
+		_, _ = b.Coordinator.ConfirmCopy(call, group, origin, put, 0)
 	}
 	c.positions.RecordRetry(b, group, put.GetOffset()+int64(put.GetSize()))
 	if err != nil { // the coordinator learns of the copy before it takes the client's next commit
