@@ -240,7 +240,7 @@ func table() map[string]string {
 
 		// The parts of classic, from the bottom up. The transport must not learn the codes of requests.
 		"services/proxy/internal/classic/transport":   "overload grpcx rocketmq/record rocketmq/remoting rocketmq/remoting/frame",
-		"services/proxy/internal/classic/wire":        "rights services/internal/datapath/sendgroup classic/transport client services/internal/filter gen rocketmq rocketmq/record rocketmq/remoting/frame services/internal/datapath/consume",
+		"services/proxy/internal/classic/wire":        "rights services/internal/datapath/sendgroup classic/transport client services/internal/filter gen rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting/frame services/internal/datapath/consume",
 		"services/proxy/internal/classic/brokers":     "classic/transport classic/wire backoff client client/config client/coordinator core gen grpcx network rocketmq rocketmq/record route",
 		"services/proxy/internal/classic/requests":    "rocketmq/record usage classic/transport classic/wire classic/brokers access client core grpcx/authz rights rocketmq/remoting rocketmq/remoting/frame route services/internal/filter client/config rocketmq",
 		"services/proxy/internal/classic/clients":     "classic/transport classic/wire classic/brokers classic/requests access client core gen grpcx rights rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame route",

@@ -155,17 +155,21 @@ const describeTimeout = time.Second
 type queueProgress struct {
 	queue wire.MessageQueue
 
-	BrokerOffset          int64 `json:"brokerOffset"`
-	ConsumerOffset        int64 `json:"consumerOffset"`
-	LastConsumedStoreTime int64 `json:"lastTimestamp"` // in ms since 1970; 0: there is none
-	PullOffset            int64 `json:"pullOffset"`
+	BrokerOffset          int64
+	ConsumerOffset        int64
+	LastConsumedStoreTime int64 // in ms since 1970; 0: there is none
+	PullOffset            int64
 }
 
 // consumeStatsBody returns RocketMQ's ConsumeStats.
 func consumeStatsBody(rows []queueProgress, tps float64) []byte {
 	var table wire.OffsetTable
 	for _, row := range rows {
-		table.Add(row.queue, row)
+		table.AddObject(row.queue,
+			wire.NamedNumber{Name: "brokerOffset", Value: row.BrokerOffset},
+			wire.NamedNumber{Name: "consumerOffset", Value: row.ConsumerOffset},
+			wire.NamedNumber{Name: "lastTimestamp", Value: row.LastConsumedStoreTime},
+			wire.NamedNumber{Name: "pullOffset", Value: row.PullOffset})
 	}
 	return table.Answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)).Body
 }

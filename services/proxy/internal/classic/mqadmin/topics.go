@@ -96,7 +96,7 @@ func (h *Handlers) groupTable(ctx context.Context, r *request) (answer, error) {
 	return h.visibleTable(r, file, rights.Group)
 }
 
-// exportTable returns the topic or group table in the format of RocketMQ's config file.
+// exportTable returns the topic or group table in the format of RocketMQ's config file, without its indentation.
 func exportTable(ctx context.Context, b *broker, kind config.Kind) ([]byte, error) {
 	master, err := b.ConfigClient().FindMaster(ctx)
 	if err != nil {
@@ -110,7 +110,9 @@ func exportTable(ctx context.Context, b *broker, kind config.Kind) ([]byte, erro
 	if err != nil || len(files) == 0 {
 		return nil, cmp.Or(err, wire.Refuse(wire.SystemError, "config sync has sent no table"))
 	}
-	return files[0].Data, nil
+	compact := fastjson.NewWriter(nil, false)
+	compact.Raw(string(files[0].Data))
+	return compact.Bytes(), nil
 }
 
 // visibleTable answers with the part of a table's file that the caller may see.
@@ -210,18 +212,14 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 			return answer{}, err
 		}
 		for id := range int32(len(lasts)) {
-			table.Add(b.MessageQueue(topic, id), queueStatus{times[id], ends[id].max, ends[id].min})
+			table.AddObject(b.MessageQueue(topic, id), // The value is RocketMQ's TopicOffset.
+				wire.NamedNumber{Name: "lastUpdateTimestamp", Value: times[id]},
+				wire.NamedNumber{Name: "maxOffset", Value: ends[id].max},
+				wire.NamedNumber{Name: "minOffset", Value: ends[id].min})
 		}
 	}
 	tps, err := meanMessageRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
 	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
-}
-
-// queueStatus is RocketMQ's TopicOffset.
-type queueStatus struct {
-	LastUpdateTimestamp int64 `json:"lastUpdateTimestamp"`
-	MaxOffset           int64 `json:"maxOffset"`
-	MinOffset           int64 `json:"minOffset"`
 }
 
 // offsetRange are the first and the next offset of a queue.

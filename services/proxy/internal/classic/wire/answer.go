@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
@@ -54,14 +55,46 @@ type MessageQueue struct {
 // OffsetTable builds a Java map whose keys are queues. RocketMQ writes these keys as objects, which is invalid JSON.
 type OffsetTable struct{ text []byte }
 
-// Add appends the entry of a queue.
-func (m *OffsetTable) Add(q MessageQueue, value any) {
-	key, _ := json.Marshal(q) // Strings and numbers cannot fail.
-	text, _ := json.Marshal(value)
+// Add appends the entry of a queue whose value is an offset.
+func (m *OffsetTable) Add(q MessageQueue, offset int64) {
+	m.addKey(q)
+	m.text = strconv.AppendInt(m.text, offset, 10)
+}
+
+// NamedNumber is a member of an object in an OffsetTable.
+type NamedNumber struct {
+	Name  string
+	Value int64
+}
+
+// AddObject appends the entry of a queue whose value is an object. It avoids reflection, because exporters ask for
+// thousands of entries at a time.
+func (m *OffsetTable) AddObject(q MessageQueue, members ...NamedNumber) {
+	m.addKey(q)
+	w := fastjson.NewWriter(m.text, false)
+	w.Begin()
+	for _, member := range members {
+		w.Key(member.Name)
+		w.Int(member.Value)
+	}
+	w.End()
+	m.text = w.Bytes()
+}
+
+func (m *OffsetTable) addKey(q MessageQueue) {
 	if m.text != nil {
 		m.text = append(m.text, ',')
 	}
-	m.text = fmt.Appendf(m.text, "%s:%s", key, text)
+	w := fastjson.NewWriter(m.text, false)
+	w.Begin()
+	w.Key("brokerName")
+	w.String(q.BrokerName)
+	w.Key("queueId")
+	w.Int(int64(q.QueueID))
+	w.Key("topic")
+	w.String(q.Topic)
+	w.End()
+	m.text = append(w.Bytes(), ':')
 }
 
 // Answer returns a JSON object with the members in before, followed by the map as offsetTable.
