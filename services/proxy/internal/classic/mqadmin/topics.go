@@ -110,9 +110,8 @@ func exportTable(ctx context.Context, b *broker, kind config.Kind) ([]byte, erro
 	if err != nil || len(files) == 0 {
 		return nil, cmp.Or(err, wire.Refuse(wire.SystemError, "config sync has sent no table"))
 	}
-	compact := fastjson.NewWriter(nil, false)
-	compact.Raw(string(files[0].Data))
-	return compact.Bytes(), nil
+	// Within a string of JSON, these characters are escaped.
+	return slices.DeleteFunc(files[0].Data, func(c byte) bool { return c == '\n' || c == '\t' }), nil
 }
 
 // visibleTable answers with the part of a table's file that the caller may see.
