@@ -132,3 +132,28 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 		t.Errorf("the saved lineage is %v", saved)
 	}
 }
+
+// An old copy has begun epoch 2 again. Its slave has passed a message whose dead letter lies only in the first epoch 2.
+func TestTheOffsetsOfAnotherEpochWithTheSameNumberDoNotCount(t *testing.T) {
+	historyWith := func(id uint64) epochs.History {
+		return epochs.History{{Epoch: 1, ID: 1}, {Epoch: 2, Start: 100, ID: id}}
+	}
+	offsetsAt := func(offset int64) *table.Table {
+		e := table.New(entry.ConsumerOffsets).Edit(2, 0)
+		e.CommitOffset(table.Commit{Topic: "t", Group: "g", Offset: offset})
+		offsets, _ := e.Finish()
+		return offsets
+	}
+	const ownID, otherID = 7, 8
+	for peerID, want := range map[uint64]int64{ownID: 51, otherID: 50} {
+		tables := &adopting{offsets: offsetsAt(50)}
+		o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
+		m := &Manager{opts: o, tables: tables, storageQueues: oneQueue{}}
+		role := storageclient.Role{Epoch: 2, HistoryIfMaster: historyWith(ownID)}
+		pulled := []peerOffsets{{offsetsAt(51), []epochs.History{historyWith(peerID)}}}
+		err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, pulled, false)
+		if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != want || err != nil {
+			t.Errorf("beside the epoch id %d, the offset is %d, want %d: %v", peerID, at.Offset, want, err)
+		}
+	}
+}
