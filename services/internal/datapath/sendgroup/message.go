@@ -28,9 +28,15 @@ func (m *Message) Property(name string) string {
 
 // SetProperty gives the message new Properties in which the name has this value.
 func (m *Message) SetProperty(name, value string) {
-	props := DecodeProperties(m.Properties)
-	props[name] = value
-	m.Properties = EncodeProperties(props)
+	const separators = 2
+	props := make([]byte, 0, len(m.Properties)+len(name)+len(value)+separators)
+	record.EachProperty(m.Properties, func(otherName, otherValue []byte) bool {
+		if string(otherName) != name {
+			props = record.AppendProperty(props, string(otherName), string(otherValue))
+		}
+		return true
+	})
+	m.Properties = record.AppendProperty(props, name, value)
 }
 
 // DecodeProperties returns encoded properties as a map.
