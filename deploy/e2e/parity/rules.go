@@ -135,7 +135,9 @@ func lostAtTheLimit(f finding) bool {
 	case deadKind:
 		return f.aspect == times && f.rocket == none && f.tandem == "1"
 	case sendKind:
-		return f.aspect == result && f.rocket == none && f.tandem == "OK"
+		// A classic client's compression makes a random body larger, so its copy can exceed the limit of either server.
+		outgrowsLimit := st.Noise && st.Size >= 4*mib-2000 && !c.byGRPC()
+		return f.aspect == result && f.rocket == none && (f.tandem == "OK" || outgrowsLimit && f.tandem == "code 13")
 	}
 	return false
 }
