@@ -60,12 +60,13 @@ func TestANewMasterConfirmsNoCopyThatItMayLack(t *testing.T) {
 			withTwoSlaves(t, func(r *rig) {
 				former, saved := r.lineage.Last().Epoch, r.snapshot()
 				r.stop()
-				r.failover, r.succession = c.isElected, &storagev1.Succession{PreviousEpoch: former, Complete: c.isLossless}
+				r.failover = c.isElected
+				r.succession = &storagev1.Succession{PreviousEpoch: former, Complete: c.isLossless}
 				r.restart(saved, sharedEnd)
 				r.replicate(2*sharedEnd, 2*sharedEnd)
 				req := &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: c.copyEnd, CopyEpoch: former}
 				_, err := r.c.ConfirmCopy(r.ctx(), req)
-				r.check(c.isDenied == errors.Is(err, errNoSlaves) && c.isDenied == (err != nil), "the former epoch: %v", err)
+				r.check(c.isDenied && errors.Is(err, errNoSlaves) || !c.isDenied && err == nil, "the answer is %v", err)
 				req.CopyEpoch = r.lineage.Last().Epoch
 				_, err = r.c.ConfirmCopy(r.ctx(), req)
 				r.must(err)
