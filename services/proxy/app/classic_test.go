@@ -353,7 +353,7 @@ func TestClientsThatVanishOrNeverReadLeaveNothing(t *testing.T) {
 	c.put(strings.Repeat("x", 1<<20))
 	deaf := r.classic()
 	for range 500 {
-		deaf.begin(11, pullFields(0, 0), "")
+		deaf.begin(11, pullFields(0, long), "") // On a slow machine, a short pull would end before the last one begins.
 	}
 	r.must(r.broker.Await(r.ctx(), "parked pulls", func() bool { return r.metric("proxy_waiting_memory") > 400<<10 }))
 	if held := r.metric("proxy_classic_memory") + r.metric("proxy_answers_memory"); held > 32<<20 {
