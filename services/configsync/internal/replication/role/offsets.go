@@ -36,12 +36,6 @@ func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
 		epochs.HistoryEndingWith(p.histories, r.Epoch).Last() == r.HistoryIfMaster.Last()
 }
 
-// isOfRivalEpoch reports whether the peer's offsets belong to another epoch with the present number, as beside a master
-// on an old copy. They may have passed messages whose retries only the peer's log has, and no hold says so any more.
-func (p peerOffsets) isOfRivalEpoch(r storageclient.Role) bool {
-	return p.table.Version().Epoch == r.Epoch && r.HistoryIfMaster.HasConflictingEpoch(r.Epoch, p.histories)
-}
-
 // mayLackRetryMessages reports whether the present log may lack unreplicated retries of t's epoch.
 func mayLackRetryMessages(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().Epoch
@@ -59,7 +53,7 @@ func (m *Manager) adoptOffsets(
 	current := own.Version().Epoch == r.Epoch && !r.HistoryIfMaster.HasConflictingEpoch(r.Epoch, m.Histories())
 	var peers []table.OffsetSource
 	for _, p := range pulled {
-		if p.table.Kind() != k || p.isOfRivalEpoch(r) {
+		if p.table.Kind() != k {
 			continue
 		}
 		below := divergenceOffset(r, p.table, p.histories)
@@ -73,6 +67,7 @@ func (m *Manager) adoptOffsets(
 		}
 		peers = append(peers, table.OffsetSource{
 			Table: p.table, Limit: limit, MayLackRetries: mayLackRetryMessages(r, p.table, p.histories),
+			IsOfRivalEpoch: r.HistoryIfMaster.HasConflictingEpoch(p.table.Version().Epoch, p.histories),
 		})
 	}
 	below := divergenceOffset(r, own, m.Histories())

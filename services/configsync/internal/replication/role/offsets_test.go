@@ -134,26 +134,39 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 }
 
 // An old copy has begun epoch 2 again. Its slave has passed a message whose dead letter lies only in the first epoch 2.
-func TestTheOffsetsOfAnotherEpochWithTheSameNumberDoNotCount(t *testing.T) {
+func TestTheOffsetsOfARivalEpochOnlyFillGaps(t *testing.T) {
+	const ownID, otherID = 7, 8
 	historyWith := func(id uint64) epochs.History {
 		return epochs.History{{Epoch: 1, ID: 1}, {Epoch: 2, Start: 100, ID: id}}
 	}
-	offsetsAt := func(offset int64) *table.Table {
+	tableOf := func(offsetOfGroup map[string]int64) *table.Table {
 		e := table.New(entry.ConsumerOffsets).Edit(2, 0)
-		e.CommitOffset(table.Commit{Topic: "t", Group: "g", Offset: offset})
+		for group, offset := range offsetOfGroup {
+			e.CommitOffset(table.Commit{Topic: "t", Group: group, Offset: offset})
+		}
 		offsets, _ := e.Finish()
 		return offsets
 	}
-	const ownID, otherID = 7, 8
-	for peerID, want := range map[uint64]int64{ownID: 51, otherID: 50} {
-		tables := &adopting{offsets: offsetsAt(50)}
+	for name, c := range map[string]struct {
+		history epochs.History
+		want    int64
+	}{
+		"the same epoch": {historyWith(otherID), 51},
+		"a rival epoch":  {historyWith(ownID), 50},
+		"a later epoch":  {append(historyWith(ownID), epochs.Entry{Epoch: 3, Start: 120, ID: 9}), 50},
+	} {
+		tables := &adopting{offsets: tableOf(map[string]int64{"old": 50})}
 		o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
 		m := &Manager{opts: o, tables: tables, storageQueues: oneQueue{}}
-		role := storageclient.Role{Epoch: 2, HistoryIfMaster: historyWith(ownID)}
-		pulled := []peerOffsets{{offsetsAt(51), []epochs.History{historyWith(peerID)}}}
-		err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, pulled, false)
-		if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != want || err != nil {
-			t.Errorf("beside the epoch id %d, the offset is %d, want %d: %v", peerID, at.Offset, want, err)
+		role := storageclient.Role{Epoch: c.history.Last().Epoch, HistoryIfMaster: c.history}
+		pulled := []peerOffsets{{tableOf(map[string]int64{"old": 51, "new": 30}), []epochs.History{historyWith(otherID)}}}
+		if err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, pulled, false); err != nil {
+			t.Fatal(err)
+		}
+		for group, want := range map[string]int64{"old": c.want, "new": 30} {
+			if at, _ := tables.offsets.Offset("t", group, 0); at.Offset != want {
+				t.Errorf("in %s, the group %q is at %d, want %d", name, group, at.Offset, want)
+			}
 		}
 	}
 }

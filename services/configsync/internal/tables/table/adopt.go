@@ -44,6 +44,10 @@ type OffsetSource struct {
 	MayLackRetries bool
 	// HasForeignEpoch says that the table's state version may be an epoch of RocketMQ's controller.
 	HasForeignEpoch bool
+	// IsOfRivalEpoch says that the present log has another epoch with the number of the table's, as on an old copy.
+	// The offsets may have passed messages whose retries only the rival log has, and no hold says so any more. So they
+	// count only for the queues that the master's own table lacks.
+	IsOfRivalEpoch bool
 
 	// lacksRetryOf says, for each group with a RetryLogEndKey, whether the present log ends before that.
 	lacksRetryOf map[string]bool
@@ -58,6 +62,12 @@ func (s *OffsetSource) findLostRetries() {
 			s.lacksRetryOf[group] = end.Offset > s.Limit.forQueue(s.Table.kind, e.Key, 0)
 		}
 	}
+}
+
+// offset returns the offset of a queue of the entry with this key.
+func (s OffsetSource) offset(key string, queue int32) (entry.QueueOffset, bool) {
+	e, _ := s.Table.Get(key)
+	return asOffsets(e.Value).Get(queue)
 }
 
 // retryHold returns the retry hold of a queue of the entry with this key, if the present log lacks one of its retries.
@@ -169,8 +179,12 @@ func highestValidOffset(sources []OffsetSource, key string, joined entry.QueueOf
 		if end >= joined.Offset {
 			break
 		}
-		e, _ := s.Table.Get(key)
-		q, ok := asOffsets(e.Value).Get(queue)
+		if s.IsOfRivalEpoch {
+			if _, isKnown := sources[0].offset(key, queue); isKnown {
+				continue
+			}
+		}
+		q, ok := s.offset(key, queue)
 		if hold, held := s.retryHold(key, queue); held {
 			q.Offset = min(q.Offset, hold)
 		}
