@@ -26,7 +26,7 @@ func (m *Message) Property(name string) string {
 	return string(value)
 }
 
-// SetProperty gives the message new Properties in which the name has this value.
+// SetProperty gives the message new Properties in which the name has this value. An empty value removes the name.
 func (m *Message) SetProperty(name, value string) {
 	const separators = 2
 	props := make([]byte, 0, len(m.Properties)+len(name)+len(value)+separators)
@@ -36,7 +36,10 @@ func (m *Message) SetProperty(name, value string) {
 		}
 		return true
 	})
-	m.Properties = record.AppendProperty(props, name, value)
+	if value != "" {
+		props = record.AppendProperty(props, name, value)
+	}
+	m.Properties = props
 }
 
 // DecodeProperties returns encoded properties as a map.

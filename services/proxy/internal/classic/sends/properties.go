@@ -25,24 +25,9 @@ func dropClientSetLiteQueues(messages []produce.Message) {
 		m := &messages[i]
 		if bytes.Contains(m.Properties, []byte(rocketmq.LiteQueuePrefix)) {
 			list := m.Property(record.PropertyInnerMultiDispatch)
-			replaceProperty(m, record.PropertyInnerMultiDispatch, core.WithoutLiteQueues(list))
+			m.SetProperty(record.PropertyInnerMultiDispatch, core.WithoutLiteQueues(list))
 		}
 	}
-}
-
-// replaceProperty is SetProperty that removes the property if the value is empty, and keeps the order of the others.
-func replaceProperty(m *produce.Message, name, value string) {
-	props := make([]byte, 0, len(m.Properties)+len(name)+len(value)+2)
-	record.EachProperty(m.Properties, func(n, v []byte) bool {
-		if string(n) != name {
-			props = record.AppendProperty(props, string(n), string(v))
-		}
-		return true
-	})
-	if value != "" {
-		props = record.AppendProperty(props, name, value)
-	}
-	m.Properties = props
 }
 
 func liteTopicOf(m *produce.Message) string {
@@ -80,7 +65,7 @@ func (s *Service) setLiteQueueProperty(ctx context.Context, t route.Topic, messa
 		if err := rocketmq.CheckLiteTopic(name); err != nil {
 			return wire.Refuse(wire.MessageIllegal, "%v", err)
 		}
-		replaceProperty(m, record.PropertyInnerMultiDispatch, rocketmq.LiteQueue(m.Topic, name))
+		m.SetProperty(record.PropertyInnerMultiDispatch, rocketmq.LiteQueue(m.Topic, name))
 	}
 	return nil
 }
@@ -94,7 +79,7 @@ func setBatchPriority(t route.Topic, batch *route.Batch) {
 	switch {
 	case !ok || batch.SentAsBatch:
 	case batch.Timed || batch.Half || m.Property(record.PropertyDelay) != "" || m.Property(propShardingKey) != "":
-		replaceProperty(m, rocketmq.PropertyPriority, "")
+		m.SetProperty(rocketmq.PropertyPriority, "")
 	case !t.Ordered() && !strings.HasPrefix(m.Topic, rocketmq.DeadLetterPrefix):
 		batch.HasPriority, batch.Priority = true, priority
 	}
