@@ -124,12 +124,7 @@ func (s *Service) decide(
 func (s *Service) attempt(
 	ctx context.Context, t *term, c *confirmation, h waiting.Entry, how outcome, draft closer,
 ) (waiting.State, error) {
-	if t.table.State(h.Ref) != waiting.Open { // it may have been put a moment ago
-		if err := s.catchUp(ctx, t); err != nil {
-			return waiting.Unknown, err
-		}
-	}
-	e, state, err := t.table.Find(h)
+	e, state, err := s.find(ctx, t, h)
 	if err != nil || state == waiting.Unknown {
 		return state, err
 	}
@@ -161,4 +156,14 @@ func (s *Service) attempt(
 		c.add(t.writer, end)
 	}
 	return state, err
+}
+
+// find returns the entry and the state of the message of a handle, which may have been put a moment ago.
+func (s *Service) find(ctx context.Context, t *term, h waiting.Entry) (waiting.Entry, waiting.State, error) {
+	if t.table.State(h.Ref) != waiting.Open {
+		if err := s.catchUp(ctx, t); err != nil {
+			return h, waiting.Unknown, err
+		}
+	}
+	return t.table.Find(h)
 }

@@ -63,12 +63,14 @@ func (noSlaves) CountAt(int64) (_, _ int)  { return 0, 0 }
 // guard can refuse writes, as a new master does before its slaves have connected.
 type guard struct {
 	refuses atomic.Bool
+	appends atomic.Int64
 }
 
 func (*guard) CheckWritable() error { return nil }
 func (*guard) EndAppend()           {}
 
 func (g *guard) BeginAppend() error {
+	g.appends.Add(1)
 	if g.refuses.Load() {
 		return errors.New("too few slaves")
 	}

@@ -3,11 +3,9 @@ package delivery
 import (
 	"context"
 	"errors"
-	"maps"
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -98,69 +96,6 @@ func (s *Service) catchUp(ctx context.Context, t *term) error {
 		return derived.ErrIndexBehind
 	}
 	return nil
-}
-
-// close appends d, which closes r, unless another record does: errClosed. It returns the end of what it has appended.
-// In place of the commit record of a duplicate it appends an op record that says so, and it discards the message of a
-// deleted topic.
-func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outcome, d record.Draft) (int64, error) {
-	if err := t.writer.AwaitRoom(ctx, record.EncodedSize(&d, false)); err != nil {
-		return 0, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if read := t.table.End(); read != t.pruned {
-		maps.DeleteFunc(t.closing, func(_ messageKey, c closing) bool { return c.end <= read })
-		t.pruned = read
-	}
-	if t != s.term || t.table.Err() != nil {
-		return 0, derived.ErrIndexBehind
-	}
-	from := waiting.Open
-	if how == reopened {
-		from = waiting.Provisional
-	}
-	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != from {
-		return 0, errClosed
-	}
-	if how != recalled && how != rolledBack && how != reopened && s.store.IsDeleted(r.View) {
-		how, d = discarded, r.Discarded(time.Now().UnixMilli())
-	}
-	if how == committed && s.isDuplicate(r) {
-		how, d = dropped, waiting.DroppedCommit(r.Entry.QueueOffset, time.Now().UnixMilli())
-	}
-	var ops []record.Draft // Without them, RocketMQ checks the transaction once more.
-	for _, half := range t.opsAfter(r.Entry, how) {
-		ops = append(ops, waiting.Op(half, time.Now().UnixMilli()))
-	}
-	end, err := t.writer.Append(ctx, d, ops...)
-	if err != nil {
-		return 0, err
-	}
-	t.closing[subjectOf(r.Entry)] = closing{end, how}
-	if r.Entry.Queue == waiting.Halves && how != moved {
-		t.undecided.remove(r.Entry.Key)
-	}
-	if how == committed && t.tracksCommits {
-		s.addCommit(r)
-	} else if how == dropped {
-		s.store.CountDuplicate(r.Topic())
-	}
-	s.closed[how].Add(1)
-	return end, nil
-}
-
-// opsAfter returns the half records for which RocketMQ needs an op record, besides the record that closes e.
-func (t *term) opsAfter(e waiting.Entry, how outcome) []int64 {
-	switch {
-	case e.Queue != waiting.Halves, how == reopened:
-		return nil
-	case how == moved:
-		return []int64{e.QueueOffset}
-	case how == rolledBack, how == dropped, how == discarded:
-		return t.table.Siblings(e)
-	}
-	return append(t.table.Siblings(e), e.QueueOffset)
 }
 
 // backOff postpones a record by a second, and by twice as long after each further failure, up to most.

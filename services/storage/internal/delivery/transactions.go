@@ -46,14 +46,25 @@ type Ending struct {
 	May func(topic string) error
 }
 
+func (e Ending) outcome() outcome {
+	if e.Commit {
+		return committed
+	}
+	return rolledBack
+}
+
 // End commits a transaction, or rolls it back. A commit also overrides a rollback that has answered a check, and a
 // give-up. If it succeeds, the further transactions share its wait for the disk and the slaves. It reports which of
 // these have ended.
 func (s *Service) End(ctx context.Context, e Ending, further ...Ending) (ended []bool, _ error) {
 	var c confirmation
-	err := s.end(ctx, &c, e)
+	var err error
+	written := s.endInOneWrite(ctx, &c, append([]Ending{e}, further...))
+	if written == 0 {
+		err = s.end(ctx, &c, e)
+	}
 	for i := 0; i < len(further) && err == nil; i++ {
-		ended = append(ended, s.end(ctx, &c, further[i]) == nil)
+		ended = append(ended, 1+i < written || s.end(ctx, &c, further[i]) == nil)
 	}
 	if err := c.wait(ctx); err != nil {
 		return nil, err
@@ -73,31 +84,12 @@ func (s *Service) end(ctx context.Context, c *confirmation, e Ending) error {
 	if err != nil {
 		return err
 	}
-	how, checked := rolledBack, e.Checked || h.Answer
-	if e.Commit {
-		how = committed
-	}
-	was, err := s.decide(ctx, c, h.Entry, how, func(t *term, r waiting.Record) (record.Draft, error) {
-		if err := e.May(r.Topic()); err != nil {
-			return record.Draft{}, err
-		}
-		// A gRPC producer's group is the message's topic. A message that was forwarded has the group of its first topic.
-		if waiting.Group(r.View) != e.Group && (!checked || e.Group != r.Topic()) {
-			return record.Draft{}, ErrWrongGroup
-		}
-		if e.Commit {
-			return s.commitRecord(ctx, t, r, checked)
-		}
-		if checked && s.repeatIfEarly(t, r.Entry) {
-			return record.Draft{}, errEarly
-		}
-		if checked || mayHaveTwoSenders(t, r) {
-			return waiting.ProvisionalRollback(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
-		}
-		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
+	e.Checked = e.Checked || h.Answer
+	was, err := s.decide(ctx, c, h.Entry, e.outcome(), func(t *term, r waiting.Record) (record.Draft, error) {
+		return s.endingRecord(ctx, t, r, e)
 	})
 	switch {
-	case errors.Is(err, errEarly), checked && errors.Is(err, errTopicDeleted):
+	case errors.Is(err, errEarly), e.Checked && errors.Is(err, errTopicDeleted):
 		return nil
 	case err != nil:
 		return err
@@ -106,13 +98,34 @@ func (s *Service) end(ctx context.Context, c *confirmation, e Ending) error {
 	case was == waiting.Provisional && e.Commit:
 		return ErrNoTransaction.WithMsg("the transaction was rolled back or given up, and its message is removed").
 			WithRemedy("send the message again")
-	case checked: // the outcome was decided meanwhile, which is no error of the checker; the C# client would end on one
+	case e.Checked: // the outcome was decided meanwhile, which is no error of the checker; the C# client would end on one
 	case was == waiting.Closed && e.Commit:
 		return ErrEnded.WithMsg("the transaction was rolled back")
 	case was == waiting.Marked && !e.Commit:
 		return ErrEnded.WithMsg("the transaction was committed")
 	}
 	return nil
+}
+
+// endingRecord checks that an ending may close a half record, and returns the record that does so.
+func (s *Service) endingRecord(ctx context.Context, t *term, r waiting.Record, e Ending) (record.Draft, error) {
+	if err := e.May(r.Topic()); err != nil {
+		return record.Draft{}, err
+	}
+	// A gRPC producer's group is the message's topic. A message that was forwarded has the group of its first topic.
+	if waiting.Group(r.View) != e.Group && (!e.Checked || e.Group != r.Topic()) {
+		return record.Draft{}, ErrWrongGroup
+	}
+	if e.Commit {
+		return s.commitRecord(ctx, t, r, e.Checked)
+	}
+	if e.Checked && s.repeatIfEarly(t, r.Entry) {
+		return record.Draft{}, errEarly
+	}
+	if e.Checked || mayHaveTwoSenders(t, r) {
+		return waiting.ProvisionalRollback(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
+	}
+	return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 }
 
 // commitRecord returns the record that delivers a half message. It also reads the earlier commits that isDuplicate

@@ -33,6 +33,44 @@ func TestEachTransactionOfAGroupHasItsOwnOutcome(t *testing.T) {
 	})
 }
 
+func TestOrdinaryEndingsShareOneWriteAndKeepTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		half := func(body string) store.Result { return r.send(plainTopic, body, halfProperties) }
+		first, second, rolledBack, last := half("first"), half("second"), half("rolled back"), half("last")
+		synctest.Wait()
+		appendsBefore := r.guard.appends.Load()
+		ended, err := r.service.End(t.Context(), endingOf(second, true),
+			endingOf(first, true), endingOf(rolledBack, false), endingOf(last, true), endingOf(rolledBack, true))
+		if want := []bool{true, true, true, false}; err != nil || !slices.Equal(ended, want) {
+			t.Errorf("the further transactions have ended: %v, want %v; error: %v", ended, want, err)
+		}
+		if appends := r.guard.appends.Load() - appendsBefore; appends != 1 {
+			t.Errorf("the endings have taken %d writes", appends)
+		}
+		synctest.Wait()
+		r.wantBodies(plainTopic, false, "second", "first", "last")
+	})
+}
+
+func TestEndingsWhoseSharedWriteIsRefusedStayOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		first := endingOf(r.send(plainTopic, "first", halfProperties), true)
+		last := endingOf(r.send(plainTopic, "last", halfProperties), true)
+		r.guard.refuses.Store(true)
+		if ended, err := r.service.End(t.Context(), first, last); err == nil || len(ended) > 0 {
+			t.Errorf("a refused write ends with %v, %v", ended, err)
+		}
+		r.guard.refuses.Store(false)
+		if ended, err := r.service.End(t.Context(), first, last); err != nil || !slices.Equal(ended, []bool{true}) {
+			t.Errorf("the repeated call ends with %v, %v", ended, err)
+		}
+		synctest.Wait()
+		r.wantBodies(plainTopic, false, "first", "last")
+	})
+}
+
 func TestAnAnswerToACheckMayNameTheTopicAsItsGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

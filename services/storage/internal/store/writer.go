@@ -38,32 +38,65 @@ func (s *Store) Writer() (Writer, error) {
 // Append appends a record and returns its end. It does not wait for room, so a caller of many appends calls AwaitRoom
 // before each. The topic table and maxMessageSize have judged the message at its put,
 // and are not asked again. An error of class InvalidArgument says that this record will never be taken.
-// The records behind it share its write. They are stored only if it is, and their failure is not reported.
-func (w Writer) Append(ctx context.Context, d record.Draft, behind ...record.Draft) (end int64, err error) {
-	s, further := w.s, make([]Put, len(behind))
-	if len(d.Properties) > record.MaxProperties {
-		return 0, errdefs.Invalid("properties", "take %d bytes, more than a record holds", len(d.Properties))
-	}
-	if s.queues.Batched(d.Topic) {
-		return 0, errdefs.Invalid("topic", "%s is of RocketMQ's type BatchCQ", d.Topic)
-	}
-	g := s.newGroup()
-	g.requiredEpoch, g.draft, g.one = w.epoch, w.withHosts(d), Put{Context: ctx}
-	e := g.newEntry(&g.one)
-	if err = s.collectLightQueues(&g.draft, 0, e); err == nil {
-		g.encode(e, s.o.AppendPropCRC && len(g.draft.Properties)+record.CRCSize < record.MaxProperties)
-		for i := range behind {
-			g.draft, further[i] = w.withHosts(behind[i]), Put{Context: ctx, After: &g.one}
-			g.encode(g.newEntry(&further[i]), s.o.AppendPropCRC)
+func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err error) {
+	own := OwnRecord{Draft: d}
+	w.AppendAll(ctx, &own)
+	return own.End, own.Err
+}
+
+// OwnRecord is a record for AppendAll, with its outcome.
+type OwnRecord struct {
+	Draft record.Draft
+	// Behind has records that are stored only if Draft is. Their failure is not reported.
+	Behind []record.Draft
+
+	// End and Err are what Append would return. End includes the records behind.
+	End int64
+	Err error
+
+	puts []Put // It has the puts of Draft and of Behind.
+}
+
+// AppendAll is Append for some records that share one write.
+func (w Writer) AppendAll(ctx context.Context, records ...*OwnRecord) {
+	g := w.s.newGroup()
+	g.requiredEpoch = w.epoch
+	for _, r := range records {
+		r.puts = make([]Put, 1+len(r.Behind))
+		if err := w.encode(ctx, g, r); err != nil {
+			r.puts[0].fail(err)
 		}
-		g.append()
 	}
-	end, err = g.one.Pending.next, cmp.Or(err, g.one.Err, g.one.Pending.Err)
-	for i := range further {
-		end = max(end, further[i].Pending.next)
+	g.append()
+	for _, r := range records {
+		r.Err = cmp.Or(r.puts[0].Err, r.puts[0].Pending.Err)
+		for i := range r.puts {
+			r.End = max(r.End, r.puts[i].Pending.next)
+		}
 	}
 	g.release()
-	return end, err
+}
+
+// encode adds a record and those behind it to a group.
+func (w Writer) encode(ctx context.Context, g *putGroup, r *OwnRecord) error {
+	s, first := w.s, &r.puts[0]
+	if size := len(r.Draft.Properties); size > record.MaxProperties {
+		return errdefs.Invalid("properties", "take %d bytes, more than a record holds", size)
+	}
+	if s.queues.Batched(r.Draft.Topic) {
+		return errdefs.Invalid("topic", "%s is of RocketMQ's type BatchCQ", r.Draft.Topic)
+	}
+	g.draft, *first = w.withHosts(r.Draft), Put{Context: ctx}
+	e := g.newEntry(first)
+	if err := s.collectLightQueues(&g.draft, 0, e); err != nil {
+		return err
+	}
+	g.encode(e, s.o.AppendPropCRC && len(g.draft.Properties)+record.CRCSize < record.MaxProperties)
+	for i, d := range r.Behind {
+		g.draft, r.puts[1+i] = w.withHosts(d), Put{Context: ctx, After: first}
+		g.encode(g.newEntry(&r.puts[1+i]), s.o.AppendPropCRC)
+	}
+	return nil
 }
 
 func (w Writer) withHosts(d record.Draft) record.Draft {
