@@ -78,6 +78,7 @@ func TestRatesCoverBothProtocolsAndAllProxies(t *testing.T) {
 	tool.says(tool.call(0, 208, nil, ""), `"consumeTps":[0.]*[1-9]`)
 	tool.says(tool.call(0, 208, fields{"topic": ""}, ""), `"consumeTps":[0.]*[1-9]`)
 	tool.says(tool.call(0, 202, nil, ""), `"topicPutTps":[0.]*[1-9]`)
+	tool.says(tool.call(0, 202, nil, ""), `"lastUpdateTimestamp":[1-9]\d{12},"maxOffset":[1-3],`)
 	tool.says(tool.call(1, 315, fields{"statsName": "GROUP_GET_LATENCY", "statsKey": "a@b"}, ""), "not measured")
 	tool.says(tool.call(1, 315, fields{"statsName": "GROUP_GET_NUMS", "statsKey": name}, ""), "topic@group")
 }

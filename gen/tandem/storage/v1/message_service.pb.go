@@ -2141,7 +2141,9 @@ type ListQueuesRequest struct {
 	// With a topic: only this queue.
 	QueueId *int32 `protobuf:"varint,8,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	// Internal. In place of a topic: only these topics, 1,000 at most.
-	Topics        []string `protobuf:"bytes,9,rep,name=topics,proto3" json:"topics,omitempty"`
+	Topics []string `protobuf:"bytes,9,rep,name=topics,proto3" json:"topics,omitempty"`
+	// Internal. With a topic: also set last_store_timestamp and stored_in_last_minute. It needs Get on the cluster.
+	WithActivity  bool `protobuf:"varint,10,opt,name=with_activity,json=withActivity,proto3" json:"with_activity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2237,6 +2239,13 @@ func (x *ListQueuesRequest) GetTopics() []string {
 		return x.Topics
 	}
 	return nil
+}
+
+func (x *ListQueuesRequest) GetWithActivity() bool {
+	if x != nil {
+		return x.WithActivity
+	}
+	return false
 }
 
 type Queue struct {
@@ -2367,10 +2376,12 @@ type ListQueuesResponse struct {
 	Queues        []*Queue               `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// With lite_parent: how many lite topics that topic has, and how many all topics together may have.
-	LiteCount     int64 `protobuf:"varint,3,opt,name=lite_count,json=liteCount,proto3" json:"lite_count,omitempty"`
-	LiteLimit     int64 `protobuf:"varint,4,opt,name=lite_limit,json=liteLimit,proto3" json:"lite_limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LiteCount int64 `protobuf:"varint,3,opt,name=lite_count,json=liteCount,proto3" json:"lite_count,omitempty"`
+	LiteLimit int64 `protobuf:"varint,4,opt,name=lite_limit,json=liteLimit,proto3" json:"lite_limit,omitempty"`
+	// Internal. With with_activity: the topic's sends, unless they are not counted.
+	StoredInLastMinute *TrafficWindow `protobuf:"bytes,5,opt,name=stored_in_last_minute,json=storedInLastMinute,proto3" json:"stored_in_last_minute,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListQueuesResponse) Reset() {
@@ -2429,6 +2440,13 @@ func (x *ListQueuesResponse) GetLiteLimit() int64 {
 		return x.LiteLimit
 	}
 	return 0
+}
+
+func (x *ListQueuesResponse) GetStoredInLastMinute() *TrafficWindow {
+	if x != nil {
+		return x.StoredInLastMinute
+	}
+	return nil
 }
 
 type ExpireLiteQueuesRequest struct {
@@ -3619,7 +3637,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\amessage\x18\x01 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\x12G\n" +
 	"\x0edelivery_state\x18\x02 \x01(\x0e2 .tandem.storage.v1.DeliveryStateR\rdeliveryState\x12-\n" +
 	"\x12delivery_timestamp\x18\x03 \x01(\x03R\x11deliveryTimestamp\x12\x16\n" +
-	"\x06record\x18\x04 \x01(\fR\x06record\"\xb0\x02\n" +
+	"\x06record\x18\x04 \x01(\fR\x06record\"\xd5\x02\n" +
 	"\x11ListQueuesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -3631,7 +3649,9 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"liteParent\x12#\n" +
 	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\x12\x1e\n" +
 	"\bqueue_id\x18\b \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x16\n" +
-	"\x06topics\x18\t \x03(\tR\x06topicsB\v\n" +
+	"\x06topics\x18\t \x03(\tR\x06topics\x12#\n" +
+	"\rwith_activity\x18\n" +
+	" \x01(\bR\fwithActivityB\v\n" +
 	"\t_queue_id\"\xfe\x02\n" +
 	"\x05Queue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -3644,14 +3664,15 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0farchive_unknown\x18\b \x01(\bR\x0earchiveUnknown\x12'\n" +
 	"\x0farchived_beyond\x18\t \x01(\x03R\x0earchivedBeyond\x12#\n" +
 	"\rdeleted_below\x18\n" +
-	" \x01(\x03R\fdeletedBelow\"\xac\x01\n" +
+	" \x01(\x03R\fdeletedBelow\"\x81\x02\n" +
 	"\x12ListQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
 	"\n" +
 	"lite_count\x18\x03 \x01(\x03R\tliteCount\x12\x1d\n" +
 	"\n" +
-	"lite_limit\x18\x04 \x01(\x03R\tliteLimit\"p\n" +
+	"lite_limit\x18\x04 \x01(\x03R\tliteLimit\x12S\n" +
+	"\x15stored_in_last_minute\x18\x05 \x01(\v2 .tandem.storage.v1.TrafficWindowR\x12storedInLastMinute\"p\n" +
 	"\x17ExpireLiteQueuesRequest\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12#\n" +
 	"\rlite_expiries\x18\x02 \x01(\x03R\fliteExpiries\"?\n" +
@@ -3833,14 +3854,15 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*GetByKeyResponse)(nil),            // 41: tandem.storage.v1.GetByKeyResponse
 	nil,                                 // 42: tandem.storage.v1.Message.PropertiesEntry
 	(*durationpb.Duration)(nil),         // 43: google.protobuf.Duration
-	(*FindTopicsRequest)(nil),           // 44: tandem.storage.v1.FindTopicsRequest
-	(*GetHeadsRequest)(nil),             // 45: tandem.storage.v1.GetHeadsRequest
-	(*ListTopicSizesRequest)(nil),       // 46: tandem.storage.v1.ListTopicSizesRequest
-	(*GetTrafficRequest)(nil),           // 47: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),          // 48: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),            // 49: tandem.storage.v1.GetHeadsResponse
-	(*ListTopicSizesResponse)(nil),      // 50: tandem.storage.v1.ListTopicSizesResponse
-	(*GetTrafficResponse)(nil),          // 51: tandem.storage.v1.GetTrafficResponse
+	(*TrafficWindow)(nil),               // 44: tandem.storage.v1.TrafficWindow
+	(*FindTopicsRequest)(nil),           // 45: tandem.storage.v1.FindTopicsRequest
+	(*GetHeadsRequest)(nil),             // 46: tandem.storage.v1.GetHeadsRequest
+	(*ListTopicSizesRequest)(nil),       // 47: tandem.storage.v1.ListTopicSizesRequest
+	(*GetTrafficRequest)(nil),           // 48: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),          // 49: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),            // 50: tandem.storage.v1.GetHeadsResponse
+	(*ListTopicSizesResponse)(nil),      // 51: tandem.storage.v1.ListTopicSizesResponse
+	(*GetTrafficResponse)(nil),          // 52: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	42, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
@@ -3874,56 +3896,57 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	17, // 28: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
 	2,  // 29: tandem.storage.v1.GetByOffsetResponse.delivery_state:type_name -> tandem.storage.v1.DeliveryState
 	25, // 30: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	25, // 31: tandem.storage.v1.ExpireLiteQueuesRequest.queues:type_name -> tandem.storage.v1.Queue
-	43, // 32: tandem.storage.v1.WatchQueuesRequest.pause:type_name -> google.protobuf.Duration
-	25, // 33: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	34, // 34: tandem.storage.v1.FollowQueuesRequest.wishes:type_name -> tandem.storage.v1.RecordWish
-	35, // 35: tandem.storage.v1.FollowQueuesRequest.pulled:type_name -> tandem.storage.v1.PulledRecords
-	18, // 36: tandem.storage.v1.PushedRecords.read:type_name -> tandem.storage.v1.GetResponse
-	25, // 37: tandem.storage.v1.FollowQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	36, // 38: tandem.storage.v1.FollowQueuesResponse.records:type_name -> tandem.storage.v1.PushedRecords
-	17, // 39: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	6,  // 40: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	9,  // 41: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	12, // 42: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	14, // 43: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	15, // 44: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	20, // 45: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	22, // 46: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	40, // 47: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	44, // 48: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	45, // 49: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	24, // 50: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	46, // 51: tandem.storage.v1.MessageService.ListTopicSizes:input_type -> tandem.storage.v1.ListTopicSizesRequest
-	31, // 52: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	33, // 53: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
-	27, // 54: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
-	29, // 55: tandem.storage.v1.MessageService.RecordTopicDeletion:input_type -> tandem.storage.v1.RecordTopicDeletionRequest
-	38, // 56: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	47, // 57: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	8,  // 58: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	11, // 59: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	13, // 60: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	18, // 61: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	16, // 62: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	21, // 63: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	23, // 64: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	41, // 65: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	48, // 66: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	49, // 67: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	26, // 68: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	50, // 69: tandem.storage.v1.MessageService.ListTopicSizes:output_type -> tandem.storage.v1.ListTopicSizesResponse
-	32, // 70: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	37, // 71: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
-	28, // 72: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
-	30, // 73: tandem.storage.v1.MessageService.RecordTopicDeletion:output_type -> tandem.storage.v1.RecordTopicDeletionResponse
-	39, // 74: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	51, // 75: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	58, // [58:76] is the sub-list for method output_type
-	40, // [40:58] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	44, // 31: tandem.storage.v1.ListQueuesResponse.stored_in_last_minute:type_name -> tandem.storage.v1.TrafficWindow
+	25, // 32: tandem.storage.v1.ExpireLiteQueuesRequest.queues:type_name -> tandem.storage.v1.Queue
+	43, // 33: tandem.storage.v1.WatchQueuesRequest.pause:type_name -> google.protobuf.Duration
+	25, // 34: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	34, // 35: tandem.storage.v1.FollowQueuesRequest.wishes:type_name -> tandem.storage.v1.RecordWish
+	35, // 36: tandem.storage.v1.FollowQueuesRequest.pulled:type_name -> tandem.storage.v1.PulledRecords
+	18, // 37: tandem.storage.v1.PushedRecords.read:type_name -> tandem.storage.v1.GetResponse
+	25, // 38: tandem.storage.v1.FollowQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	36, // 39: tandem.storage.v1.FollowQueuesResponse.records:type_name -> tandem.storage.v1.PushedRecords
+	17, // 40: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	6,  // 41: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	9,  // 42: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	12, // 43: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	14, // 44: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	15, // 45: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	20, // 46: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	22, // 47: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	40, // 48: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	45, // 49: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	46, // 50: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	24, // 51: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	47, // 52: tandem.storage.v1.MessageService.ListTopicSizes:input_type -> tandem.storage.v1.ListTopicSizesRequest
+	31, // 53: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	33, // 54: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
+	27, // 55: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
+	29, // 56: tandem.storage.v1.MessageService.RecordTopicDeletion:input_type -> tandem.storage.v1.RecordTopicDeletionRequest
+	38, // 57: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	48, // 58: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	8,  // 59: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	11, // 60: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	13, // 61: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	18, // 62: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	16, // 63: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	21, // 64: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	23, // 65: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	41, // 66: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	49, // 67: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	50, // 68: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	26, // 69: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	51, // 70: tandem.storage.v1.MessageService.ListTopicSizes:output_type -> tandem.storage.v1.ListTopicSizesResponse
+	32, // 71: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	37, // 72: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
+	28, // 73: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
+	30, // 74: tandem.storage.v1.MessageService.RecordTopicDeletion:output_type -> tandem.storage.v1.RecordTopicDeletionResponse
+	39, // 75: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	52, // 76: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	59, // [59:77] is the sub-list for method output_type
+	41, // [41:59] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 const (
@@ -55,6 +57,27 @@ func (s *MessageServer) GetHeads(
 		resp.Heads = append(resp.Heads, headOf(h))
 	}
 	return resp, nil
+}
+
+// addActivity adds to a list of a topic's queues what ListQueuesRequest.with_activity asks for.
+func (s *MessageServer) addActivity(ctx context.Context, topic string, list *storagev1.ListQueuesResponse) error {
+	if windows, err := s.Traffic.Stored.RecentWindows(time.Now(), traffic.TopicGroup{Topic: topic}); err == nil {
+		list.StoredInLastMinute = windowOf(windows.Minute)
+	}
+	wait, cancel := context.WithTimeout(ctx, headsTimeout)
+	defer cancel()
+	for _, q := range list.GetQueues() {
+		if q.GetMaxQueueOffset() == 0 {
+			continue
+		}
+		last, err := s.store.AwaitHead(wait, q.GetTopic(), q.GetQueueId(), q.GetMaxQueueOffset()-1,
+			func(*record.View) bool { return true })
+		if err = cmp.Or(err, ctx.Err()); err != nil { // Old messages come from the disk.
+			return err
+		}
+		q.LastStoreTimestamp = last.StoreTimestamp
+	}
+	return nil
 }
 
 func headOf(h store.Head) *storagev1.MessageHead {

@@ -300,6 +300,9 @@ func (s *MessageServer) ListQueues(
 		count, limit := s.store.CountLite(parent)
 		resp.LiteCount, resp.LiteLimit = int64(count), int64(limit)
 	}
+	if req.GetWithActivity() && authz.From(ctx).MayWatch() {
+		return resp, s.addActivity(ctx, req.GetTopic(), resp)
+	}
 	return resp, nil
 }
 

@@ -93,7 +93,7 @@ type queueTimeSpan struct {
 
 func (h *Handlers) consumeTimeSpans(ctx context.Context, r *request) (answer, error) {
 	group, topic := r.GroupField("group"), r.TopicField("topic")
-	byBroker, err := h.queueDataByBroker(ctx, r, topic)
+	byBroker, err := h.queueDataByBroker(ctx, r, topic, h.core.CurrentTopic)
 	if err != nil {
 		return answer{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -156,13 +157,13 @@ func keepVisibleEntries(file []byte, shown func(name string) bool) ([]byte, erro
 
 // queueDataByBroker returns a topic's queue data in the request's broker groups. It fails if none has the topic.
 func (h *Handlers) queueDataByBroker(
-	ctx context.Context, r *request, topic string,
+	ctx context.Context, r *request, topic string, find func(context.Context, string) (route.Topic, error),
 ) (map[*broker]route.QueueData, error) {
 	brokers := r.TargetBrokers()
 	if r.Err != nil {
 		return nil, r.Err
 	}
-	t, err := h.core.CurrentTopic(ctx, topic)
+	t, err := find(ctx, topic)
 	byBroker := map[*broker]route.QueueData{}
 	for _, b := range brokers {
 		if data, there := t.QueuesAt(b.Broker); there {
@@ -176,7 +177,7 @@ func (h *Handlers) queueDataByBroker(
 }
 
 func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) {
-	byBroker, err := h.queueDataByBroker(ctx, r, r.RequiredField("topic"))
+	byBroker, err := h.queueDataByBroker(ctx, r, r.RequiredField("topic"), h.core.CurrentTopic)
 	if err != nil {
 		return answer{}, err
 	}
@@ -190,50 +191,54 @@ func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) 
 	})
 }
 
+// topicStats takes the topic from the cache, as tools have just asked for its route.
 func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	topic := r.RequiredField("topic")
-	byBroker, err := h.queueDataByBroker(ctx, r, topic)
+	byBroker, err := h.queueDataByBroker(ctx, r, topic, h.core.Topic)
+	if errors.Is(err, route.ErrNoTopic) { // It may just have come to this broker group.
+		byBroker, err = h.queueDataByBroker(ctx, r, topic, h.core.CurrentTopic)
+	}
 	if err != nil {
 		return answer{}, err
 	}
 	var table wire.OffsetTable
+	meanRate := 0.0 // Tools ask once for each broker group, and add up.
 	for b, data := range byBroker {
-		ends, err := fetchQueueBounds(ctx, b, topic)
+		queues, stored, err := fetchQueues(ctx, b, &storagev1.ListQueuesRequest{Topic: topic, WithActivity: true})
 		if err != nil {
 			return answer{}, err
 		}
-		lasts := make([]*storagev1.QueuePosition, max(config.ServedQueues(data.Config), data.Config.GetWriteQueues()))
-		for id := range int32(len(lasts)) {
-			lasts[id] = &storagev1.QueuePosition{Topic: topic, QueueId: id, QueueOffset: ends[id].max - 1}
-		}
-		times, err := fetchStoreTimes(ctx, b, lasts)
-		if err != nil {
-			return answer{}, err
-		}
-		for id := range int32(len(lasts)) {
+		meanRate += perSecond(stored, (*storagev1.TrafficCount).GetMessages) / float64(len(byBroker))
+		for id := range max(config.ServedQueues(data.Config), data.Config.GetWriteQueues()) {
 			table.AddObject(b.MessageQueue(topic, id), // The value is RocketMQ's TopicOffset.
-				wire.NamedNumber{Name: "lastUpdateTimestamp", Value: times[id]},
-				wire.NamedNumber{Name: "maxOffset", Value: ends[id].max},
-				wire.NamedNumber{Name: "minOffset", Value: ends[id].min})
+				wire.NamedNumber{Name: "lastUpdateTimestamp", Value: queues[id].lastStoreTime},
+				wire.NamedNumber{Name: "maxOffset", Value: queues[id].max},
+				wire.NamedNumber{Name: "minOffset", Value: queues[id].min})
 		}
 	}
-	tps, err := meanMessageRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
-	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
+	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, meanRate)), nil
 }
 
-// offsetRange are the first and the next offset of a queue.
-type offsetRange struct{ min, max int64 }
+// offsetRange are the first and the next offset of a queue, with the store time of its last message if that is known.
+type offsetRange struct{ min, max, lastStoreTime int64 }
 
 func fetchQueueBounds(ctx context.Context, b *broker, topic string) (map[int32]offsetRange, error) {
+	all, _, err := fetchQueues(ctx, b, &storagev1.ListQueuesRequest{Topic: topic})
+	return all, err
+}
+
+// fetchQueues returns all pages of a topic's queues, and its sends of the last minute if the request asks for them.
+func fetchQueues(
+	ctx context.Context, b *broker, req *storagev1.ListQueuesRequest,
+) (map[int32]offsetRange, *storagev1.TrafficWindow, error) {
 	all := map[int32]offsetRange{}
-	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
+	for {
 		resp, err := fetchQueuePage(ctx, b, req)
 		for _, q := range resp.GetQueues() {
-			all[q.GetQueueId()] = offsetRange{client.Oldest(q), q.GetMaxQueueOffset()}
+			all[q.GetQueueId()] = offsetRange{client.Oldest(q), q.GetMaxQueueOffset(), q.GetLastStoreTimestamp()}
 		}
-		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" {
-			return all, err
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+			return all, resp.GetStoredInLastMinute(), err
 		}
 	}
 }
