@@ -81,8 +81,9 @@ type Options struct {
 
 // Client speaks to the config sync nodes of one broker. All methods may be called concurrently.
 type Client struct {
-	o   Options
-	set set
+	o       Options
+	set     set
+	lookups topicLookups
 }
 
 // Dial makes a client. Connections are made when they are first needed.

@@ -3,11 +3,14 @@ package config
 import (
 	"context"
 	"slices"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/internal/share"
+	"github.com/tandemlog/tandem/pkg/client/internal/sharedcall"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
@@ -16,10 +19,15 @@ import (
 // asked for; see ServedQueues.
 type Topics struct {
 	routes[configsyncv1.TopicServiceClient]
+	lookups *topicLookups
 }
 
+type topicLookups = sharedcall.Calls[string, *configsyncv1.GetTopicResponse]
+
 // Topics returns the table of topics.
-func (c *Client) Topics() *Topics { return &Topics{newRoutes(c, configsyncv1.NewTopicServiceClient)} }
+func (c *Client) Topics() *Topics {
+	return &Topics{newRoutes(c, configsyncv1.NewTopicServiceClient), &c.lookups}
+}
 
 // Condition is what must hold for a change; the zero value is nothing.
 type Condition struct {
@@ -114,8 +122,9 @@ type Found struct {
 }
 
 // Lookup is Get for a caller that must know how far it can trust the answer. A missing topic is no error.
+// Concurrent lookups automatically share a call.
 func (t *Topics) Lookup(ctx context.Context, name string) (Found, error) {
-	resp, err := t.read.GetTopic(ctx, &configsyncv1.GetTopicRequest{Name: name})
+	resp, err := t.getInSharedCall(ctx, name)
 	source := resp.GetSource()
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.NotFound {
 		source, err = configsyncv1.TableSource(configsyncv1.TableSource_value[e.Meta["source"]]), nil
@@ -126,6 +135,27 @@ func (t *Topics) Lookup(ctx context.Context, name string) (Found, error) {
 		Copy: stale || source == configsyncv1.TableSource_TABLE_SOURCE_COPY, Stale: stale,
 	}, err
 }
+
+func (t *Topics) getInSharedCall(ctx context.Context, name string) (*configsyncv1.GetTopicResponse, error) {
+	req := &configsyncv1.GetTopicRequest{Name: name}
+	if !share.MayShare(ctx) || !utf8.ValidString(name) || len(name) > longestSharedName { // A bad name fails its call.
+		return t.read.GetTopic(ctx, req)
+	}
+	call, shared := t.lookups.Join(ctx, name)
+	if shared.GetSource() != configsyncv1.TableSource_TABLE_SOURCE_UNSPECIFIED {
+		return shared, nil
+	}
+	if call == nil {
+		return t.read.GetTopic(ctx, req)
+	}
+	req.FurtherNames = call.Further
+	resp, err := t.read.GetTopic(ctx, req)
+	call.Answer(resp.GetFurther())
+	return resp, err
+}
+
+// longestSharedName is the length of the longest name that a topic can have, bytes.
+const longestSharedName = 255
 
 // List calls f with each topic whose name begins with prefix and sorts after a given name, by name, until f returns an
 // error. It reads page by page: what changes meanwhile may be seen or not.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
@@ -134,6 +135,16 @@ func TestRightsHideNames(t *testing.T) {
 		next := need(topics.ListTopics(g.ctx, &configsyncv1.ListTopicsRequest{PageSize: 1, PageToken: first.GetNextPageToken()}))(t)
 		if first.GetTopics()[0].GetName() != "orders" || next.GetTopics()[0].GetName() != "zones" || next.GetNextPageToken() != "" {
 			t.Errorf("topics: %v, then %v", first, next)
+		}
+		shared := need(topics.GetTopic(g.ctx, &configsyncv1.GetTopicRequest{
+			Name: "orders", FurtherNames: []string{"payroll", "missing", "zones"},
+		}))(t).GetFurther()
+		if len(shared) != 3 || proto.Size(shared[0])+proto.Size(shared[1]) > 0 || shared[2].GetTopic().GetName() != "zones" {
+			t.Errorf("further topics: %v", shared)
+		}
+		active := need(messages.ListQueues(g.ctx, &storagev1.ListQueuesRequest{Topic: "zones", WithActivity: true}))(t)
+		if active.GetStoredInLastMinute() != nil || active.GetQueues()[0].GetLastStoreTimestamp() != 0 {
+			t.Errorf("without Get on the cluster: %v", active)
 		}
 		if all := need(g.client(rightstest.As("operator")).Reader().Queues(g.ctx, ""))(t); len(all) != 5 {
 			t.Errorf("with Get on the cluster: %v", all)

@@ -1044,8 +1044,11 @@ func (x *DeleteTopicResponse) GetBacklogDropped() bool {
 }
 
 type GetTopicRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Internal. Up to 127 further topics, whose lookups share this call. A missing topic is then no error: its answer
+	// has only a source.
+	FurtherNames  []string `protobuf:"bytes,2,rep,name=further_names,json=furtherNames,proto3" json:"further_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1087,13 +1090,22 @@ func (x *GetTopicRequest) GetName() string {
 	return ""
 }
 
+func (x *GetTopicRequest) GetFurtherNames() []string {
+	if x != nil {
+		return x.FurtherNames
+	}
+	return nil
+}
+
 type GetTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic *Topic                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Version of the table.
 	TableVersion *DataVersion `protobuf:"bytes,2,opt,name=table_version,json=tableVersion,proto3" json:"table_version,omitempty"`
 	// Internal. Whose table this is. NOT_FOUND of a slave has the name of the value in its metadata, as `source`.
-	Source        TableSource `protobuf:"varint,3,opt,name=source,proto3,enum=tandem.configsync.v1.TableSource" json:"source,omitempty"`
+	Source TableSource `protobuf:"varint,3,opt,name=source,proto3,enum=tandem.configsync.v1.TableSource" json:"source,omitempty"`
+	// Internal. The answers to further_names. A call of its own tells why one is empty or missing.
+	Further       []*GetTopicResponse `protobuf:"bytes,4,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1147,6 +1159,13 @@ func (x *GetTopicResponse) GetSource() TableSource {
 		return x.Source
 	}
 	return TableSource_TABLE_SOURCE_UNSPECIFIED
+}
+
+func (x *GetTopicResponse) GetFurther() []*GetTopicResponse {
+	if x != nil {
+		return x.Further
+	}
+	return nil
 }
 
 type ListTopicsRequest struct {
@@ -1370,13 +1389,15 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\fdrop_backlog\x18\x04 \x01(\bR\vdropBacklog\"\x86\x01\n" +
 	"\x13DeleteTopicResponse\x12F\n" +
 	"\rtable_version\x18\x01 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\x12'\n" +
-	"\x0fbacklog_dropped\x18\x02 \x01(\bR\x0ebacklogDropped\"%\n" +
+	"\x0fbacklog_dropped\x18\x02 \x01(\bR\x0ebacklogDropped\"J\n" +
 	"\x0fGetTopicRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xc8\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
+	"\rfurther_names\x18\x02 \x03(\tR\ffurtherNames\"\x8a\x02\n" +
 	"\x10GetTopicResponse\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12F\n" +
 	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\x129\n" +
-	"\x06source\x18\x03 \x01(\x0e2!.tandem.configsync.v1.TableSourceR\x06source\"\xab\x01\n" +
+	"\x06source\x18\x03 \x01(\x0e2!.tandem.configsync.v1.TableSourceR\x06source\x12@\n" +
+	"\afurther\x18\x04 \x03(\v2&.tandem.configsync.v1.GetTopicResponseR\afurther\"\xab\x01\n" +
 	"\x11ListTopicsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -1475,27 +1496,28 @@ var file_tandem_configsync_v1_topic_service_proto_depIdxs = []int32{
 	2,  // 20: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
 	23, // 21: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
 	1,  // 22: tandem.configsync.v1.GetTopicResponse.source:type_name -> tandem.configsync.v1.TableSource
-	2,  // 23: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
-	23, // 24: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	10, // 25: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
-	12, // 26: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
-	14, // 27: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
-	16, // 28: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
-	18, // 29: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
-	6,  // 30: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
-	8,  // 31: tandem.configsync.v1.TopicService.CheckOrder:input_type -> tandem.configsync.v1.CheckOrderRequest
-	11, // 32: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
-	13, // 33: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
-	15, // 34: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
-	17, // 35: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
-	19, // 36: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
-	7,  // 37: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
-	9,  // 38: tandem.configsync.v1.TopicService.CheckOrder:output_type -> tandem.configsync.v1.CheckOrderResponse
-	32, // [32:39] is the sub-list for method output_type
-	25, // [25:32] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	17, // 23: tandem.configsync.v1.GetTopicResponse.further:type_name -> tandem.configsync.v1.GetTopicResponse
+	2,  // 24: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
+	23, // 25: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	10, // 26: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
+	12, // 27: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
+	14, // 28: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
+	16, // 29: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
+	18, // 30: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
+	6,  // 31: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
+	8,  // 32: tandem.configsync.v1.TopicService.CheckOrder:input_type -> tandem.configsync.v1.CheckOrderRequest
+	11, // 33: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
+	13, // 34: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
+	15, // 35: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
+	17, // 36: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
+	19, // 37: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
+	7,  // 38: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
+	9,  // 39: tandem.configsync.v1.TopicService.CheckOrder:output_type -> tandem.configsync.v1.CheckOrderResponse
+	33, // [33:40] is the sub-list for method output_type
+	26, // [26:33] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_topic_service_proto_init() }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/identity"
@@ -146,15 +148,44 @@ func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.Delete
 func (s *TopicService) GetTopic(
 	ctx context.Context, req *configsyncv1.GetTopicRequest,
 ) (*configsyncv1.GetTopicResponse, error) {
+	names := req.GetFurtherNames()
+	if len(names) > maxFurtherNames {
+		return nil, errdefs.Invalid("further_names", "has %d names, more than %d", len(names), maxFurtherNames)
+	}
+	resp, err := s.lookUp(ctx, req.GetName(), len(names) > 0)
+	if err != nil || len(names) == 0 {
+		return resp, err
+	}
+	visible := s.visibilityFilter(ctx)
+	for i, bytes := 0, proto.Size(resp); i < len(names); i++ {
+		further, err := s.lookUp(ctx, names[i], true)
+		if err != nil || !visible(names[i]) {
+			further = &configsyncv1.GetTopicResponse{}
+		}
+		if bytes += proto.Size(further); bytes > MaxPageBytes {
+			break
+		}
+		resp.Further = append(resp.Further, further)
+	}
+	return resp, nil
+}
+
+// maxFurtherNames bounds GetTopicRequest.further_names.
+const maxFurtherNames = 127
+
+// lookUp answers for one name. In a shared call, a missing topic is no error.
+func (s *TopicService) lookUp(ctx context.Context, name string, isShared bool) (*configsyncv1.GetTopicResponse, error) {
 	var source configsyncv1.TableSource
 	if s.TableTrustLevel != nil {
 		source = s.TableTrustLevel() // before the table is read, which only gets newer
 	}
-	e, version, err := s.get(ctx, req.GetName())
-	if errdefs.ClassOf(err) == errdefs.NotFound && source != configsyncv1.TableSource_TABLE_SOURCE_MASTER {
+	e, version, err := s.get(ctx, name)
+	switch isMissing := errdefs.ClassOf(err) == errdefs.NotFound; {
+	case isMissing && isShared:
+		return &configsyncv1.GetTopicResponse{Source: source}, nil
+	case isMissing && source != configsyncv1.TableSource_TABLE_SOURCE_MASTER:
 		return nil, errdefs.As(err).With("source", source.String())
-	}
-	if err != nil {
+	case err != nil:
 		return nil, err
 	}
 	return &configsyncv1.GetTopicResponse{Topic: topicToProto(e), TableVersion: version, Source: source}, nil
