@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// InProcess is a config sync node in the caller's process. Each request for a route looks up a topic.
+// InProcess is a config sync node in the caller's process. Each request for a route looks up a topic. The
+// caller owns the answer.
 type InProcess interface {
 	GetTopic(context.Context, *configsyncv1.GetTopicRequest) (*configsyncv1.GetTopicResponse, error)
 }
@@ -28,7 +28,8 @@ func (c inProcessConn) Invoke(ctx context.Context, method string, req, resp any,
 	if lookup != nil && into != nil && c.find != nil {
 		if local := c.find(c.addr); local != nil {
 			found, err := local.GetTopic(ctx, lookup)
-			proto.Merge(into, found)
+			into.Topic, into.TableVersion = found.GetTopic(), found.GetTableVersion()
+			into.Source, into.Further = found.GetSource(), found.GetFurther()
 			return err
 		}
 	}

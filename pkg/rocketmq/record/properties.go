@@ -53,11 +53,16 @@ func nextProperty(props []byte) (name, value, rest []byte) {
 func FindProperty(props []byte, name string) ([]byte, bool) {
 	var found []byte
 	for len(props) > 0 {
-		var n, v []byte
-		n, v, props = nextProperty(props)
-		if string(n) == name {
-			found = v
+		if len(props) > len(name) && props[len(name)] == nameSeparator { // Most pairs have a name of another length.
+			if n, v, _ := nextProperty(props); string(n) == name {
+				found = v
+			}
 		}
+		end := bytes.IndexByte(props, pairSeparator)
+		if end < 0 {
+			break
+		}
+		props = props[end+1:]
 	}
 	return found, found != nil
 }

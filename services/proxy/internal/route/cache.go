@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
@@ -113,9 +114,21 @@ func (c *cache[E]) refresh(ctx context.Context, name string) {
 }
 
 func sameEntry(a, b any) bool {
+	if etag := etagOfPlainTopic(a); etag != 0 && etag == etagOfPlainTopic(b) { // Each route asks, and proto.Equal is slow.
+		return true
+	}
 	first, isMessage := a.(proto.Message)
 	second, _ := b.(proto.Message)
 	return a == b || isMessage && proto.Equal(first, second)
+}
+
+// etagOfPlainTopic returns the etag of a topic if that covers all its fields, and otherwise 0.
+func etagOfPlainTopic(entry any) uint64 {
+	t, _ := entry.(*config.Topic)
+	if t.GetGrace() != nil || t.GetDrain() != nil || len(t.GetElsewhere()) > 0 {
+		return 0
+	}
+	return t.GetEtag()
 }
 
 // hasValue reports whether the table had an entry at the last lookup.

@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -111,9 +109,14 @@ type versionHistory struct {
 func (h *versionHistory) observe(v *config.Version) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.lastSeen = time.Now(); !proto.Equal(h.version, v) {
+	if h.lastSeen = time.Now(); !sameVersion(h.version, v) {
 		h.version, h.firstSeen = v, h.lastSeen
 	}
+}
+
+func sameVersion(a, b *config.Version) bool {
+	return (a == nil) == (b == nil) && a.GetStateVersion() == b.GetStateVersion() &&
+		a.GetTimestamp() == b.GetTimestamp() && a.GetCounter() == b.GetCounter()
 }
 
 // unchangedUntil returns until when the table is known to have had the version of a time, or else the zero time.

@@ -174,21 +174,21 @@ func (s *Service) transactionAt(ctx context.Context, offset int64, messageID str
 	if _, err := s.currentTerm(ctx); err != nil {
 		return waiting.Entry{}, err
 	}
-	unknown := ErrNoTransaction.WithField("offset").With("offset", offset)
+	unknown := func() *errdefs.Error { return ErrNoTransaction.WithField("offset").With("offset", offset) }
 	if offset < 0 || offset >= s.log.End() {
-		return waiting.Entry{}, unknown
+		return waiting.Entry{}, unknown()
 	}
 	if err := s.log.Readable().Wait(ctx, offset+1); err != nil {
 		return waiting.Entry{}, err
 	}
 	r, err := s.store.GetByOffset(offset, 0)
 	if err != nil {
-		return waiting.Entry{}, unknown.Wrap(err)
+		return waiting.Entry{}, unknown().Wrap(err)
 	}
 	e, waits := s.o.Rules.EntryOf(&r.View)
 	id, _ := r.View.Property(record.PropertyUniqueKey)
 	if !waits || e.Queue != waiting.Halves || string(id) != messageID {
-		return waiting.Entry{}, unknown
+		return waiting.Entry{}, unknown()
 	}
 	return e, nil
 }

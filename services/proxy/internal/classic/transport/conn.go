@@ -123,7 +123,8 @@ func (c *Conn) UsesTLS() bool {
 // UsesProxyProtocol reports whether a load balancer has named the client by the PROXY protocol.
 func (c *Conn) UsesProxyProtocol() bool {
 	remote := c.netConn.RemoteAddr()
-	return grpcx.TCPPeer(remote).String() != remote.String()
+	peer := grpcx.TCPPeer(remote)
+	return peer != remote && peer.String() != remote.String()
 }
 
 // BeginRequest counts a frame as a running request until FinishRequest. It waits while the client reads no answers.
