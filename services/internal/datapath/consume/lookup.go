@@ -24,7 +24,7 @@ func (c consumeClient) LookUp(
 			return nil
 		}
 		return func(ctx context.Context) (err error) {
-			reply, err = storage.LookUp(ctx, proto.Clone(request)) // A try that is given up may still read its request.
+			reply, err = storage.LookUp(ctx, request)
 			return err
 		}
 	}

@@ -39,7 +39,7 @@ type Client interface {
 		ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 	) (ReadResult, error)
 	// LookUp makes one of lane.Lookups with the rights of a node. remote calls that method of a storage in another
-	// process.
+	// process. The request must never be changed afterwards, as a try that was given up may still read it.
 	LookUp(ctx context.Context, by *coordinator.Serving, request proto.Message, remote RemoteLookup) (proto.Message, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)

@@ -85,30 +85,16 @@ func (f *Feed) invalidate() {
 // seconds. It calls read again when the index was truncated meanwhile, and after ErrIndexDamaged, for which the index
 // is resumed. While the log is empty it does not call read.
 func (f *Feed) Read(ctx context.Context, read func() error) error {
+	if ctx.Err() == nil { // Most reads need no timer.
+		if done, err := f.tryRead(noWait, read); done {
+			return err
+		}
+	}
 	wait, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	for wait.Err() == nil {
-		if f.d.examined.Load().Wait(wait, f.d.log.Readable().Load()) != nil {
-			continue
-		}
-		target := f.d.Dispatched().Load()
-		if target <= f.d.log.FirstOffset() {
-			return nil
-		}
-		version, ok := f.await(wait, target)
-		if !ok {
-			continue
-		}
-		err := read()
-		f.mu.Lock()
-		valid := version == f.version
-		f.mu.Unlock()
-		if valid && !errors.Is(err, ErrIndexDamaged) {
+		if done, err := f.tryRead(wait, read); done {
 			return err
-		}
-		if valid {
-			f.log.Warn("the index is damaged and is compared with the log", slog.Any("error", err))
-			f.request(func() { f.stale = true; f.invalidate() })
 		}
 	}
 	if err := ctx.Err(); err != nil {
@@ -120,6 +106,38 @@ func (f *Feed) Read(ctx context.Context, read func() error) error {
 		return behind.WithMsg("the index cannot be built: %v", state.Err)
 	}
 	return behind
+}
+
+// noWait is the context of a try that must not wait.
+var noWait = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// tryRead is one try of Read, which waits until wait ends.
+func (f *Feed) tryRead(wait context.Context, read func() error) (done bool, _ error) {
+	if examined := f.d.examined.Load().Wait(wait, f.d.log.Readable().Load()) == nil; !examined {
+		return false, nil
+	}
+	target := f.d.Dispatched().Load()
+	if target <= f.d.log.FirstOffset() {
+		return true, nil
+	}
+	version, ok := f.await(wait, target)
+	if !ok {
+		return false, nil
+	}
+	err := read()
+	f.mu.Lock()
+	valid := version == f.version
+	f.mu.Unlock()
+	if valid && errors.Is(err, ErrIndexDamaged) {
+		f.log.Warn("the index is damaged and is compared with the log", slog.Any("error", err))
+		f.request(func() { f.stale = true; f.invalidate() })
+		return false, nil
+	}
+	return valid, err
 }
 
 // await waits until the index has reached the log offset target, and returns its version then.

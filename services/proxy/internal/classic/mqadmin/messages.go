@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 
+	"google.golang.org/protobuf/proto"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -88,7 +90,11 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 			}
 		}
 		records := r.EncodeRecords(b, found...)
-		body, q.bytesLeft = append(body, records...), q.bytesLeft-len(records)
+		if q.bytesLeft -= len(records); body == nil {
+			body = records
+		} else {
+			body = append(body, records...)
+		}
 	}
 	r.Caller.Received(len(body))
 	a := answer{Body: body, Fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
@@ -156,9 +162,11 @@ func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 		resp, err := brokers.LookUp(ctx, b, storagev1.MessageServiceClient.GetByKey, req)
 		found, undecodable := wire.RecordsOf(resp.GetRecords(), resp.GetMessages())
 		err = cmp.Or(err, undecodable, n.add(found))
-		if req.BeforeOffset = resp.GetNextBeforeOffset(); err != nil || req.GetBeforeOffset() == 0 || n.full() {
+		if err != nil || resp.GetNextBeforeOffset() == 0 || n.full() {
 			return err
 		}
+		req = proto.CloneOf(req)
+		req.BeforeOffset = resp.GetNextBeforeOffset()
 	}
 }
 

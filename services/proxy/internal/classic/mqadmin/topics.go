@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"google.golang.org/protobuf/proto"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -237,9 +239,11 @@ func fetchQueues(
 		for _, q := range resp.GetQueues() {
 			all[q.GetQueueId()] = offsetRange{client.Oldest(q), q.GetMaxQueueOffset(), q.GetLastStoreTimestamp()}
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		if resp.GetNextPageToken() == "" {
 			return all, resp.GetStoredInLastMinute(), err
 		}
+		req = proto.CloneOf(req)
+		req.PageToken = resp.GetNextPageToken()
 	}
 }
 
