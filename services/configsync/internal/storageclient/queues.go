@@ -3,6 +3,7 @@ package storageclient
 import (
 	"context"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -182,6 +183,31 @@ func (q *Client) RecentQueueBounds(ctx context.Context, topic string, queue int3
 	case <-ctx.Done():
 	}
 	return b
+}
+
+// PrefetchBounds caches the bounds of up to 1,000 topics with one call, so that CheckNotBeyondEnd and RecentQueueBounds
+// need no call for each. It ignores a failure, which those then meet themselves.
+func (q *Client) PrefetchBounds(ctx context.Context, topics []string) {
+	q.mu.Lock()
+	generation := q.cacheGeneration
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
+		return time.Since(q.boundsFetchedAt[topic]) < boundsCacheTTL || strings.HasPrefix(topic, rocketmq.LiteQueuePrefix)
+	})
+	q.mu.Unlock()
+	if len(topics) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	ends, err := q.ListBoundsOfTopics(ctx, topics)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err != nil || q.cacheGeneration != generation {
+		return
+	}
+	for _, topic := range topics {
+		q.cachedBounds[topic], q.boundsFetchedAt[topic] = ends[topic], time.Now()
+	}
 }
 
 // getOrCreateLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the

@@ -42,3 +42,44 @@ func TestAnEndBeforeTheLocalLogLeavesOutLaterArchivedMessages(t *testing.T) {
 		t.Errorf("without a catalogue: %+v, final: %t, %v, %v", ends, final, err, unknown)
 	}
 }
+
+// counting is a storage in which queue 0 of each topic ends at 10. It counts its calls.
+type counting struct {
+	storagev1.MessageServiceClient
+	calls      int
+	duringCall func()
+}
+
+func (c *counting) ListQueues(
+	_ context.Context, req *storagev1.ListQueuesRequest, _ ...grpc.CallOption,
+) (*storagev1.ListQueuesResponse, error) {
+	c.calls++
+	c.duringCall()
+	resp := &storagev1.ListQueuesResponse{}
+	for _, topic := range append(req.GetTopics(), req.GetTopic()) {
+		resp.Queues = append(resp.Queues, &storagev1.Queue{Topic: topic, MaxQueueOffset: 10})
+	}
+	return resp, nil
+}
+
+func TestPrefetchedBoundsSpareTheCallsForEachTopicUntilATruncation(t *testing.T) {
+	topics := []string{"a", "b", "c"}
+	for isTruncated, wantCalls := range map[bool]int{false: 1, true: 1 + len(topics)} {
+		q, storage := New(nil), &counting{duringCall: func() {}}
+		if q.messageClient = storage; isTruncated {
+			storage.duringCall = q.ClearCache
+		}
+		q.PrefetchBounds(t.Context(), topics)
+		for _, topic := range topics {
+			if err := q.CheckNotBeyondEnd(t.Context(), topic, 0, 10); err != nil {
+				t.Error(err)
+			}
+		}
+		if storage.calls != wantCalls {
+			t.Errorf("with a truncation: %t; %d calls, want %d", isTruncated, storage.calls, wantCalls)
+		}
+		if err := q.CheckNotBeyondEnd(t.Context(), "a", 0, 11); !errors.Is(err, ErrBeyondEnd) {
+			t.Errorf("an offset beyond the end: %v", err)
+		}
+	}
+}

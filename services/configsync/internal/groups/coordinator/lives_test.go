@@ -239,6 +239,8 @@ func TestTheSnapshotOfAStandInHidesNothingOfTheNextLife(t *testing.T) {
 	})
 }
 
+func (*mortal) PrefetchBounds(context.Context, []string) {}
+
 func (*mortal) RecentQueueBounds(context.Context, string, int32) storageclient.Bounds {
 	return storageclient.Bounds{}
 }

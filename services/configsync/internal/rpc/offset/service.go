@@ -60,6 +60,7 @@ type StorageQueues interface {
 	// CheckNotBeyondEnd refuses an offset after the queue's end.
 	CheckNotBeyondEnd(ctx context.Context, topic string, queue int32, offset int64) error
 	RecentQueueBounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
+	PrefetchBounds(ctx context.Context, topics []string)
 	LogState(ctx context.Context) (storageclient.LogState, error)
 	ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
 	ListBoundsOfTopics(ctx context.Context, topics []string) (storageclient.BoundsByTopic, error)
@@ -210,12 +211,29 @@ func (s *Service) prepareCommits(
 	}
 	cs := make([]table.Commit, len(offsets))
 	for i, o := range offsets {
+		if i%prefetchedOffsets == 0 && len(offsets) > 1 && s.queues != nil {
+			s.queues.PrefetchBounds(ctx, s.topicsOfAdvances(offsets[i:min(i+prefetchedOffsets, len(offsets))]))
+		}
 		var err error
 		if cs[i], err = s.prepareCommit(ctx, o, isClassic); err != nil {
 			return nil, withFieldPath(field, i, err)
 		}
 	}
 	return cs, nil
+}
+
+// prefetchedOffsets is the number of offsets whose checks share one call to the storage.
+const prefetchedOffsets = 512
+
+// topicsOfAdvances returns the topics in which some offsets lie beyond the saved ones.
+func (s *Service) topicsOfAdvances(offsets []*configsyncv1.ConsumerOffset) (topics []string) {
+	for _, o := range offsets {
+		if at, _ := s.offsets.Offset(o.GetTopic(), o.GetGroup(), o.GetQueueId()); max(at.Offset, 0) < o.GetOffset() {
+			topics = append(topics, o.GetTopic())
+		}
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 // withFieldPath says in which field, and at which place of a list, an error is.
