@@ -46,7 +46,7 @@ type OffsetSource struct {
 	HasForeignEpoch bool
 	// IsOfRivalEpoch says that the present log has another epoch with the number of the table's, as on an old copy.
 	// The offsets may have passed messages whose retries only the rival log has, and no hold says so any more. So they
-	// count only for the queues that the master's own table lacks.
+	// count only for the queues that all other tables lack.
 	IsOfRivalEpoch bool
 
 	// lacksRetryOf says, for each group with a RetryLogEndKey, whether the present log ends before that.
@@ -175,14 +175,16 @@ func (e *Edit) clampOffsets(sources []OffsetSource) (int, error) {
 // further once one has reached the joined offset.
 func highestValidOffset(sources []OffsetSource, key string, joined entry.QueueOffset) int64 {
 	end, queue := int64(entry.NoOffset), joined.Queue
+	isTrustedAndHasQueue := func(s OffsetSource) bool {
+		_, hasQueue := s.offset(key, queue)
+		return hasQueue && !s.IsOfRivalEpoch
+	}
 	for _, s := range sources {
 		if end >= joined.Offset {
 			break
 		}
-		if s.IsOfRivalEpoch {
-			if _, isKnown := sources[0].offset(key, queue); isKnown {
-				continue
-			}
+		if s.IsOfRivalEpoch && slices.ContainsFunc(sources, isTrustedAndHasQueue) {
+			continue
 		}
 		q, ok := s.offset(key, queue)
 		if hold, held := s.retryHold(key, queue); held {
