@@ -19,14 +19,15 @@ import (
 // asked for; see ServedQueues.
 type Topics struct {
 	routes[configsyncv1.TopicServiceClient]
-	lookups *topicLookups
+	client *Client
 }
 
+// topicLookups are the calls that concurrent lookups share.
 type topicLookups = sharedcall.Calls[string, *configsyncv1.GetTopicResponse]
 
 // Topics returns the table of topics.
 func (c *Client) Topics() *Topics {
-	return &Topics{newRoutes(c, configsyncv1.NewTopicServiceClient), &c.lookups}
+	return &Topics{newRoutes(c, configsyncv1.NewTopicServiceClient), c}
 }
 
 // Condition is what must hold for a change; the zero value is nothing.
@@ -141,7 +142,9 @@ func (t *Topics) getInSharedCall(ctx context.Context, name string) (*configsyncv
 	if !share.MayShare(ctx) || !utf8.ValidString(name) || len(name) > longestSharedName { // A bad name fails its call.
 		return t.read.GetTopic(ctx, req)
 	}
-	call, shared := t.lookups.Join(ctx, name)
+	ctx, cancel := t.client.bounded(ctx)
+	defer cancel()
+	call, shared := t.client.lookups.Join(ctx, name)
 	if shared.GetSource() != configsyncv1.TableSource_TABLE_SOURCE_UNSPECIFIED {
 		return shared, nil
 	}

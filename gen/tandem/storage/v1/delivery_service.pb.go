@@ -190,8 +190,8 @@ type EndTransactionRequest struct {
 	// way to a later commit. Within the first transactionCheckInterval it is not recorded, and the check is repeated.
 	// An answer that comes after the other outcome is OK, and changes nothing.
 	FromCheck bool `protobuf:"varint,7,opt,name=from_check,json=fromCheck,proto3" json:"from_check,omitempty"`
-	// Internal. Up to 127 further transactions, whose ends share this call and its flush. They are not tried if the call
-	// fails for its own transaction.
+	// Internal. Up to 127 further transactions, whose ends share this call and its flush. Their outcome is unknown if
+	// the call fails.
 	Further       []*EndTransactionRequest `protobuf:"bytes,8,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

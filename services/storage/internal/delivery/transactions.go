@@ -54,13 +54,12 @@ func (e Ending) outcome() outcome {
 }
 
 // End commits a transaction, or rolls it back. A commit also overrides a rollback that has answered a check, and a
-// give-up. If it succeeds, the further transactions share its wait for the disk and the slaves. It reports which of
-// these have ended.
+// give-up. The further transactions share its write and its wait for the disk and the slaves. If it succeeds, it
+// reports which of these have ended.
 func (s *Service) End(ctx context.Context, e Ending, further ...Ending) (ended []bool, _ error) {
 	var c confirmation
-	var err error
-	written := s.endInOneWrite(ctx, &c, append([]Ending{e}, further...))
-	if written == 0 {
+	written, err := s.endInOneWrite(ctx, &c, append([]Ending{e}, further...))
+	if written == 0 && err == nil {
 		err = s.end(ctx, &c, e)
 	}
 	for i := 0; i < len(further) && err == nil; i++ {

@@ -140,7 +140,7 @@ func (h *Handlers) queryRequestTypes() []requests.Type {
 		},
 		{
 			Code: 202, Name: "GET_TOPIC_STATS_INFO", Handler: h.topicStats,
-			Right: requests.OnTopic(authz.See), About: "`topicStatus`",
+			Right: requests.OnTopic(authz.See), About: "`topicStatus`; queues added at another proxy show within 5 s",
 		},
 		{
 			Code: 208, Name: "GET_CONSUME_STATS", Handler: h.consumeStats,
