@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -24,8 +25,10 @@ func numbered(i int) []byte {
 func TestGroupsKeepTheirOrderWhileTheyMoveToALane(t *testing.T) {
 	withBothRigs(t, func(t *testing.T, r *rig) {
 		const onGRPC, onLane = 20, 100
-		mayDial, dial := make(chan struct{}), r.dialer.Dial
+		isNear, mayDial, dial := make(chan struct{}), make(chan struct{}), r.dialer.Dial
+		reportNear := sync.OnceFunc(func() { close(isNear) })
 		r.dialer.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			reportNear()
 			<-mayDial
 			return dial(ctx, addr)
 		}
@@ -35,6 +38,7 @@ func TestGroupsKeepTheirOrderWhileTheyMoveToALane(t *testing.T) {
 			count := 0
 			for left := onLane; left > 0; count++ {
 				if count == onGRPC {
+					<-isNear // Behind a flood of groups, no round trip on a slow machine would be quick enough.
 					close(mayDial)
 				}
 				if shortcut.lane.Load() != nil {
