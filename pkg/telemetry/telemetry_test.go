@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 )
 
@@ -172,17 +173,12 @@ func TestBadCollectorsDoNotDisturb(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = mute.Close() }()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = closed.Close()
 	const n = 10_000
 	for name, tc := range map[string]struct {
 		endpoint string
 		all      bool // every span must be lost
 	}{
-		"absent":  {closed.Addr().String(), true},
+		"absent":  {servicetest.FreeAddr(t), true},
 		"mute":    {mute.Addr().String(), true}, // the backlog accepts, nothing reads
 		"refuses": {serveCollector(t, func(context.Context) error { return status.Error(codes.PermissionDenied, "no") }), true},
 		"hangs":   {serveCollector(t, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }), true},
@@ -229,12 +225,7 @@ func TestBadCollectorsDoNotDisturb(t *testing.T) {
 
 // An absent collector is logged once, soon after the start and without a span, and so is its return.
 func TestAnAbsentCollectorIsLoggedOnce(t *testing.T) {
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := closed.Addr().String()
-	_ = closed.Close()
+	addr := servicetest.FreeAddr(t)
 	log := newLines()
 	tel := open(t, telemetry.Config{Exporter: telemetry.OTLP, Endpoint: addr, SampleRatio: 1, LogWriter: log})
 	ctx, cancel := context.WithCancel(t.Context())

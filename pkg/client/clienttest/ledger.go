@@ -58,7 +58,6 @@ type LedgerNode struct {
 
 	ID string
 
-	tb     testing.TB
 	group  *Ledger
 	number int
 
@@ -71,7 +70,7 @@ func StartLedger(tb testing.TB, n int) *Ledger {
 	tb.Helper()
 	g := &Ledger{term: 1, window: ledgerWindow, changed: make(chan struct{})}
 	for i := range n {
-		node := &LedgerNode{ID: "n" + strconv.Itoa(i), tb: tb, group: g, number: i, server: fake.New("")}
+		node := &LedgerNode{ID: "n" + strconv.Itoa(i), group: g, number: i, server: fake.New(tb, "")}
 		g.Nodes = append(g.Nodes, node)
 		node.Restart()
 		tb.Cleanup(node.Stop)
@@ -260,12 +259,7 @@ func (n *LedgerNode) Addr() string { return n.server.Addr() }
 
 // Restart listens and serves again after Stop.
 func (n *LedgerNode) Restart() {
-	n.tb.Helper()
-	ln, err := Listen(n.Addr())
-	if err != nil {
-		n.tb.Fatal(err)
-	}
-	n.server.Serve(ln, nil, n, &ledgerv1.LedgerService_ServiceDesc, &ledgerv1.LedgerAdminService_ServiceDesc,
+	n.server.Serve(nil, n, &ledgerv1.LedgerService_ServiceDesc, &ledgerv1.LedgerAdminService_ServiceDesc,
 		&ledgerv1.ElectionService_ServiceDesc)
 }
 

@@ -41,7 +41,6 @@ type Storage struct {
 	storagev1.UnimplementedDeliveryServiceServer
 	clusterv1.UnimplementedDiscoveryServiceServer
 
-	tb     testing.TB
 	server *fake.Server
 	queues int
 
@@ -74,9 +73,9 @@ type Storage struct {
 func Start(tb testing.TB, o Options) *Storage {
 	tb.Helper()
 	s := &Storage{
-		tb: tb, queues: max(o.Queues, 1), master: !o.Slave, epoch: max(o.Epoch, 1),
+		queues: max(o.Queues, 1), master: !o.Slave, epoch: max(o.Epoch, 1),
 		lists: map[string][]*storagev1.StoredMessage{}, changed: make(chan struct{}),
-		server: fake.New(o.Addr),
+		server: fake.New(tb, o.Addr),
 	}
 	s.Restart()
 	tb.Cleanup(s.Stop)
@@ -88,12 +87,7 @@ func (s *Storage) Addr() string { return s.server.Addr() }
 
 // Restart listens and serves again after Stop.
 func (s *Storage) Restart() {
-	s.tb.Helper()
-	ln, err := Listen(s.server.Addr())
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-	s.server.Serve(ln, nil, s, &storagev1.MessageService_ServiceDesc, &storagev1.StorageAdminService_ServiceDesc,
+	s.server.Serve(nil, s, &storagev1.MessageService_ServiceDesc, &storagev1.StorageAdminService_ServiceDesc,
 		&storagev1.DeliveryService_ServiceDesc, &clusterv1.DiscoveryService_ServiceDesc)
 }
 

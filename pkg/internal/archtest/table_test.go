@@ -89,7 +89,7 @@ func table() map[string]string {
 		"pkg/receipt":                           "rocketmq",
 		"pkg/rights":                            "rocketmq textfile",
 		"pkg/client/clienttest":                 "packedbatch client client/internal/fake grpcx gen rocketmq/record",
-		"pkg/client/internal/fake":              "grpcx",
+		"pkg/client/internal/fake":              "grpcx spawn",
 		"pkg/client/clienttest/configtest":      "client/clienttest client/internal/fake grpcx gen rocketmq",
 		"services/internal/process/programtest": "service/servicetest",
 		"pkg/testkit":                           anything,

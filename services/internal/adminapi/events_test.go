@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"testing"
 	"time"
@@ -46,7 +47,7 @@ func (s eventStorage) ListEvents(
 }
 
 func (s eventStorage) start(t *testing.T) string {
-	l, err := clienttest.Listen("")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	server := grpc.NewServer()
 	storagev1.RegisterEventServiceServer(server, s)

@@ -16,7 +16,6 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/client/internal/fake"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -67,7 +66,6 @@ type Node struct {
 	configsyncv1.UnimplementedCoordinatorServiceServer
 	clusterv1.UnimplementedDiscoveryServiceServer
 
-	tb     testing.TB
 	group  *Group
 	number int
 
@@ -84,10 +82,11 @@ func Start(tb testing.TB, n int, addrs ...string) *Group {
 		idle: map[string]time.Duration{},
 	}
 	for i := range n {
-		node := &Node{tb: tb, group: g, number: i, server: fake.New("")}
+		addr := ""
 		if i < len(addrs) {
-			node.server = fake.New(addrs[i])
+			addr = addrs[i]
 		}
+		node := &Node{group: g, number: i, server: fake.New(tb, addr)}
 		g.Nodes = append(g.Nodes, node)
 		node.Restart()
 		tb.Cleanup(node.Stop)
@@ -172,12 +171,7 @@ func (n *Node) Calls(method string) int { return n.server.Calls(method) }
 
 // Restart listens and serves again after Stop.
 func (n *Node) Restart() {
-	n.tb.Helper()
-	ln, err := clienttest.Listen(n.Addr())
-	if err != nil {
-		n.tb.Fatal(err)
-	}
-	n.server.Serve(ln, []grpc.UnaryServerInterceptor{n.unary}, n,
+	n.server.Serve([]grpc.UnaryServerInterceptor{n.unary}, n,
 		&configsyncv1.TopicService_ServiceDesc, &configsyncv1.SubscriptionGroupService_ServiceDesc,
 		&configsyncv1.OffsetService_ServiceDesc, &configsyncv1.ConfigAdminService_ServiceDesc,
 		&configsyncv1.CoordinatorService_ServiceDesc, &clusterv1.DiscoveryService_ServiceDesc)

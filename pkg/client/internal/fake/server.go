@@ -5,14 +5,17 @@ import (
 	"net"
 	"path"
 	"sync"
+	"testing"
 
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // Server is one node's server. All methods may be called concurrently.
 type Server struct {
+	tb     testing.TB
 	mu     sync.Mutex
 	addr   string
 	server *grpc.Server
@@ -20,11 +23,29 @@ type Server struct {
 	calls  map[string]int
 }
 
-// New makes a stopped server for an address, which may be empty.
-func New(addr string) *Server { return &Server{addr: addr, calls: map[string]int{}} }
+// New makes a stopped server for an address. Without an address, it holds a loopback port until the test ends, so that
+// no other test's node answers there while this one is stopped.
+func New(tb testing.TB, addr string) *Server {
+	tb.Helper()
+	if addr == "" {
+		ports := spawn.NewPorts()
+		tb.Cleanup(ports.Release)
+		port, err := ports.Take(1)
+		if err != nil {
+			tb.Fatal(err)
+		}
+		addr = spawn.Loopback(port)
+	}
+	return &Server{tb: tb, addr: addr, calls: map[string]int{}}
+}
 
-// Serve serves these services of node on ln until Stop. inner may be nil.
-func (s *Server) Serve(ln net.Listener, inner []grpc.UnaryServerInterceptor, node any, services ...*grpc.ServiceDesc) {
+// Serve serves these services of node until Stop. inner may be nil.
+func (s *Server) Serve(inner []grpc.UnaryServerInterceptor, node any, services ...*grpc.ServiceDesc) {
+	s.tb.Helper()
+	ln, err := net.Listen("tcp", s.Addr()) //nolint:noctx // It does not block.
+	if err != nil {
+		s.tb.Fatal(err)
+	}
 	server := grpc.NewServer(grpc.UnaryInterceptor(s.unary), grpc.ChainUnaryInterceptor(inner...),
 		grpc.StreamInterceptor(s.streaming))
 	for _, service := range services {

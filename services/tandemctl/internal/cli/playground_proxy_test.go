@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -9,8 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/tandemlog/tandem/pkg/client/clienttest"
 )
 
 // fakeProxy acts as a `proxy` binary that is ready when it is asked the second time.
@@ -19,7 +18,7 @@ func fakeProxy(c fakeConfig) int {
 		return 2
 	}
 	var asked atomic.Bool
-	ln, err := clienttest.Listen(c.Telemetry.DebugListen)
+	ln, err := net.Listen("tcp", c.Telemetry.DebugListen)
 	if err == nil {
 		err = http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			if !asked.Swap(true) {

@@ -2,13 +2,13 @@ package cli
 
 import (
 	"errors"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
 
 func TestUsageErrors(t *testing.T) {
@@ -69,14 +69,7 @@ func TestUsageErrors(t *testing.T) {
 }
 
 func TestConnectionRefusedSaysWhatToDo(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := ln.Addr().String()
-	if err := ln.Close(); err != nil {
-		t.Fatal(err)
-	}
+	addr := servicetest.FreeAddr(t)
 	want := `tandemctl: cannot reach the server: dial tcp ADDR: connect: connection refused
   -> is a storage running there? ` + "`tandemctl playground`" + ` starts a master and slaves
   -> name other addresses with --addr or TANDEMCTL_ADDR
