@@ -144,32 +144,6 @@ func (s *Set) saveLite() error {
 	return err
 }
 
-// A flush rewrites the whole table. So Run skips one interval for each queuesPerSkip lite topics, but at most maxSkips
-// in a row, and only while a start after a crash would read less than maxUnflushed bytes of the log again.
-const queuesPerSkip, maxSkips, maxUnflushed = 20_000, 30, 64 << 20
-
-// flushPace is what Run knows of its last flush.
-type flushPace struct {
-	skipped    int   // intervals since
-	dispatched int64 // log offset
-}
-
-func (p *flushPace) skips(queues int, dispatched int64) bool {
-	if p.skipped < min(queues/queuesPerSkip, maxSkips) && dispatched-p.dispatched < maxUnflushed {
-		p.skipped++
-		return true
-	}
-	*p = flushPace{dispatched: dispatched}
-	return false
-}
-
-// postpones reports whether Run leaves out a flush. It never does while retention waits for one.
-func (s *Set) postpones(p *flushPace) bool {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	return !s.dropPending && s.lite.Changed() && p.skips(s.lite.Len(), s.dispatched)
-}
-
 // liteStarts appends the starts of the lite topics that do not start at 0.
 func (s *Set) liteStarts(all []Start) []Start {
 	s.lite.Each("", "", func(q lite.Info) bool {
