@@ -24,10 +24,14 @@ var MatchAll = NewSubscription("", "")
 // NewSubscription returns the filter for an expression of a kind, which is TAG, SQL92 or empty.
 func NewSubscription(expression, kind string) *Subscription {
 	sub := &Subscription{Expression: expression, IsSQL: kind != "" && kind != "TAG"}
-	sub.Selector = sync.OnceValues(func() (*filter.Selector, error) {
-		if !sub.IsSQL {
-			return nil, nil
+	if !sub.IsSQL {
+		sub.Selector = func() (*filter.Selector, error) { return nil, nil }
+		if filter.StorageTakesTags(expression) {
+			sub.StorageTagFilter = expression
 		}
+		return sub
+	}
+	sub.Selector = sync.OnceValues(func() (*filter.Selector, error) {
 		if kind != "SQL92" {
 			return nil, filter.ErrInvalid.WithMsg("%.32q is neither TAG nor SQL92", kind)
 		}
@@ -37,9 +41,6 @@ func NewSubscription(expression, kind string) *Subscription {
 		}
 		return selector, nil
 	})
-	if !sub.IsSQL && filter.StorageTakesTags(expression) {
-		sub.StorageTagFilter = expression
-	}
 	return sub
 }
 
