@@ -12,10 +12,15 @@ const (
 	// longestGap is how long requests gather at most while a call is under way. Near the server, one call at a time
 	// then serves them all. Far from it, calls overlap.
 	longestGap = 5 * time.Millisecond
+	// lingerFactor is how many times as long as a shared call has taken lingering requests gather after its answer.
+	lingerFactor = 2
 )
 
 // Calls gathers requests of the type Q, whose results have the type R. The zero value is ready.
 type Calls[Q, R any] struct {
+	// Linger makes calls fewer and larger, for requests that nobody waits for. It must be set before the first Join.
+	Linger bool
+
 	mu   sync.Mutex
 	last *Call[Q, R] // It is the newest call, or nil.
 }
@@ -26,9 +31,13 @@ type Call[Q, R any] struct {
 	Further []Q
 
 	isSealed bool // The lock of the Calls guards it, and Further until it is set.
+	began    time.Time
 	once     sync.Once
 	answered chan struct{}
-	results  []R // It may be read once answered is closed.
+
+	// These may be read once answered is closed.
+	results    []R
+	answeredAt time.Time
 }
 
 // Join adds a request to the next call, which begins only afterwards. If Join returns that call, the caller makes it and
@@ -46,15 +55,25 @@ func (cs *Calls[Q, R]) Join(ctx context.Context, request Q) (own *Call[Q, R], re
 	cs.last = own
 	cs.mu.Unlock()
 	if last != nil {
-		select {
-		case <-last.answered:
-		case <-time.After(longestGap):
-		}
+		last.awaitTurnAfter(cs.Linger)
 	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	own.isSealed = true
+	own.isSealed, own.began = true, time.Now()
 	return own, result
+}
+
+// awaitTurnAfter returns when the call after c may begin. A request that has come alone makes no later one linger.
+func (c *Call[Q, R]) awaitTurnAfter(linger bool) {
+	latest := time.Now().Add(longestGap)
+	select {
+	case <-c.answered:
+		if linger && len(c.Further) > 0 {
+			pause := lingerFactor * c.answeredAt.Sub(c.began)
+			time.Sleep(min(time.Until(c.answeredAt.Add(min(pause, longestGap))), time.Until(latest)))
+		}
+	case <-time.After(longestGap):
+	}
 }
 
 func (c *Call[Q, R]) awaitResult(ctx context.Context, index int) (result R) {
@@ -71,7 +90,7 @@ func (c *Call[Q, R]) awaitResult(ctx context.Context, index int) (result R) {
 // Answer gives the further requests their results, in their order. Only its first use has an effect.
 func (c *Call[Q, R]) Answer(results []R) {
 	c.once.Do(func() {
-		c.results = results
+		c.results, c.answeredAt = results, time.Now()
 		close(c.answered)
 	})
 }

@@ -59,3 +59,33 @@ func TestASlowCallHoldsUpTheNextOneOnlyBriefly(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyLingeringRequestsWaitAfterASharedCall(t *testing.T) {
+	for _, c := range []struct {
+		linger, shared bool
+		took, want     time.Duration
+	}{
+		{linger: true, shared: true, took: time.Millisecond, want: lingerFactor * time.Millisecond},
+		{linger: true, shared: true, took: time.Second, want: longestGap},
+		{linger: true, took: time.Millisecond},
+		{shared: true, took: time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			calls := Calls[int, int]{Linger: c.linger}
+			first, _ := calls.Join(t.Context(), 1)
+			second := joinLater(t.Context(), &calls, 2, func(call *Call[int, int]) {
+				time.Sleep(c.took)
+				call.Answer(nil)
+			})
+			if c.shared {
+				joinLater(t.Context(), &calls, 3, nil)
+			}
+			first.Answer(nil)
+			<-second
+			began := time.Now()
+			if calls.Join(t.Context(), 4); time.Since(began) != c.want {
+				t.Errorf("%+v: the next call has waited for %v", c, time.Since(began))
+			}
+		})
+	}
+}

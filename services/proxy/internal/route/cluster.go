@@ -68,6 +68,8 @@ type Broker struct {
 	Name string
 	// TxAndRecallClient ends transactions and recalls messages.
 	TxAndRecallClient *client.Producer
+	// OneWayEndings ends the transactions whose senders wait for no answer.
+	OneWayEndings *client.Producer
 	// Appender stores messages, and Consumer reads, leases and settles them.
 	Appender *produce.Appender
 	Consumer consume.Client
@@ -239,7 +241,8 @@ func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) 
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, roster: r,
 		cluster: c, TxAndRecallClient: storage.Producer(client.ProducerOptions{}),
-		Appender: produce.NewAppender(c.opts.Network, storage), Consumer: consume.NewClient(c.opts.Network, groups),
+		OneWayEndings: storage.Producer(client.ProducerOptions{LingerEndings: true}),
+		Appender:      produce.NewAppender(c.opts.Network, storage), Consumer: consume.NewClient(c.opts.Network, groups),
 	}
 	b.health.storageBeats, b.health.configSyncBeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
 	b.topicCache.fetch, b.topicCache.runInBackground = observed(&b.responsiveness, b.fetchTopic), c.runInBackground
