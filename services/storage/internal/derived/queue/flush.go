@@ -31,8 +31,8 @@ type fileSync struct {
 
 func (r fileSync) sync() error { return r.q.files.Sync(r.files, r.from, r.to) }
 
-// Run flushes and tidies at every interval until ctx ends; then it returns nil. The error of a flush that failed ends it, unless the
-// disk is only full.
+// Run flushes and tidies at the intervals that it does not skip, until ctx ends; then it returns nil. The error of a
+// flush that failed ends it, unless the disk is only full.
 func (s *Set) Run(ctx context.Context) error {
 	t := time.NewTicker(s.o.FlushInterval)
 	defer t.Stop()
@@ -50,7 +50,7 @@ func (s *Set) Run(ctx context.Context) error {
 				continue
 			}
 		case <-t.C:
-			if err := s.tendSizes(ctx, &sizesSavedAt); err != nil { // The flush then covers the saved sizes.
+			if err := s.tendSizes(ctx, &sizesSavedAt); err != nil {
 				return err
 			}
 			if s.postpones(&last) {
@@ -91,6 +91,7 @@ func (s *Set) flush() error {
 		return err
 	}
 	work := s.takeDirty()
+	s.hasRecreated = false
 	var u *summary.Summary
 	first, dropped := s.first, s.dropPending && s.settled
 	if s.dispatched != None && (s.dispatched != s.saved || dropped || s.lite.Changed()) {

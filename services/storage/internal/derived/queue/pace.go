@@ -30,7 +30,7 @@ func (p *flushPace) skips(w flushWork, dispatched int64) bool {
 	return false
 }
 
-// postpones reports whether Run leaves out a flush. It never does while retention waits for one.
+// postpones reports whether Run leaves out a flush. It never does while retention or a recreated queue needs one.
 func (s *Set) postpones(p *flushPace) bool {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -38,5 +38,5 @@ func (s *Set) postpones(p *flushPace) bool {
 	if s.lite.Changed() {
 		work.liteTopics = s.lite.Len()
 	}
-	return !s.dropPending && p.skips(work, s.dispatched)
+	return !s.dropPending && !s.hasRecreated && p.skips(work, s.dispatched)
 }
