@@ -90,7 +90,7 @@ func table() map[string]string {
 		"pkg/rights":                            "rocketmq textfile",
 		"pkg/client/clienttest":                 "packedbatch client client/internal/fake grpcx gen rocketmq/record",
 		"pkg/client/internal/fake":              "grpcx spawn",
-		"pkg/client/clienttest/configtest":      "client/clienttest client/internal/fake grpcx gen rocketmq",
+		"pkg/client/clienttest/configtest":      "client/internal/fake grpcx gen rocketmq",
 		"services/internal/process/programtest": "service/servicetest",
 		"pkg/testkit":                           anything,
 		"pkg/testkit/tcplink":                   "backoff watermark",

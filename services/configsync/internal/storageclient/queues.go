@@ -205,8 +205,8 @@ func (q *Client) PrefetchBounds(ctx context.Context, topics []string) {
 	if err != nil || q.cacheGeneration != generation {
 		return
 	}
-	for _, topic := range topics {
-		q.cachedBounds[topic], q.boundsFetchedAt[topic] = ends[topic], time.Now()
+	for topic, bounds := range ends { // The other names may be invalid, and would only fill the cache.
+		q.cachedBounds[topic], q.boundsFetchedAt[topic] = bounds, time.Now()
 	}
 }
 

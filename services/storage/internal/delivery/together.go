@@ -12,12 +12,15 @@ import (
 const fullWrite = 256 << 10
 
 // endInOneWrite carries out the first endings with one write, as far as they are ordinary, and returns their number. It
-// leaves all other cases to end, and all errors but a wait for the slaves or the disk, which would only be repeated.
+// leaves all other cases to end, and all errors but those after a wait, which end would only repeat.
 func (s *Service) endInOneWrite(ctx context.Context, c *confirmation, endings []Ending) (written int, _ error) {
 	if len(endings) == 1 {
 		return 0, nil
 	}
 	t, err := s.currentTerm(ctx)
+	if err != nil {
+		return 0, err
+	}
 	var records []*closingRecord
 	for i, bytes := 0, 0; i < len(endings) && bytes < fullWrite && err == nil; i++ {
 		var r *closingRecord

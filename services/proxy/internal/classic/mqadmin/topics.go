@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"google.golang.org/protobuf/proto"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
