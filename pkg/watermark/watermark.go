@@ -19,6 +19,13 @@ var ErrTruncated = errors.New("watermark: the data behind it was truncated")
 // ErrClosed is what waiters get whose mark was closed without a reason of its own.
 var ErrClosed = errors.New("watermark: closed")
 
+// NoWait is a context that has ended. With it, a call takes what is ready and waits for nothing.
+var NoWait = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
 // closed is the bit of Mark.state that ends it.
 const closed = 1
 

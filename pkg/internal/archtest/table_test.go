@@ -141,7 +141,7 @@ func table() map[string]string {
 		"services/storage/internal/commitlog/retention":        "backoff watermark services/internal/metadata/unread",
 		"services/storage/internal/tiered/archiver":            "services/internal/epochs backoff durable grpcx rocketmq vfs watermark gen services/internal/metadata/tableversion services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",
 		"services/storage/internal/tiered/archivedrange":       "metadata/protofile store backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/epochs",
-		"services/storage/internal/tiered/catalogue":           "store backoff durable services/internal/packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/epochs",
+		"services/storage/internal/tiered/catalogue":           "store backoff durable watermark services/internal/packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/epochs",
 		"services/storage/internal/metadata/topics":            "services/internal/process/loglevel grpcx/authz rights metadata/topics/chunk watermark grpcx gen backoff store/dedup rocketmq rocketmq/record",
 		"services/storage/internal/metadata/topics/chunk":      "services/internal/packed rocketmq services/internal/metadata/tablechunk",
 		"services/storage/internal/metadata/topics/topicstest": "metadata/topics/chunk services/internal/packed grpcx gen rocketmq services/internal/metadata/tablechunk",

@@ -86,7 +86,7 @@ func (f *Feed) invalidate() {
 // is resumed. While the log is empty it does not call read.
 func (f *Feed) Read(ctx context.Context, read func() error) error {
 	if ctx.Err() == nil { // Most reads need no timer.
-		if done, err := f.tryRead(noWait, read); done {
+		if done, err := f.tryRead(watermark.NoWait, read); done {
 			return err
 		}
 	}
@@ -107,13 +107,6 @@ func (f *Feed) Read(ctx context.Context, read func() error) error {
 	}
 	return behind
 }
-
-// noWait is the context of a try that must not wait.
-var noWait = func() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}()
 
 // tryRead is one try of Read, which waits until wait ends.
 func (f *Feed) tryRead(wait context.Context, read func() error) (done bool, _ error) {

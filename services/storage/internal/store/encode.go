@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
@@ -80,13 +81,6 @@ type knownTopic struct {
 	queues uint64 // has a bit for each of the first queues that has taken a put
 }
 
-// noWaitContext is the context of look-ups that must not wait.
-var noWaitContext = func() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}()
-
 // chooseQueue checks the topic of a put, makes it g.topic, and returns the queue that takes the put.
 func (g *putGroup) chooseQueue(p *Put) (int32, error) {
 	s, m := g.s, &p.Messages[0]
@@ -108,7 +102,7 @@ func (g *putGroup) chooseQueue(p *Put) (int32, error) {
 	}
 	ctx := p.Context
 	if p.Wait.NonBlocking { // The topic may have been deleted just now.
-		ctx = noWaitContext
+		ctx = watermark.NoWait
 	}
 	queueID, err := s.queueFor(ctx, m)
 	if err != nil {

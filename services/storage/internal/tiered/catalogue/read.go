@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -27,13 +28,6 @@ type reader struct {
 	*Catalogue
 	snapshot      *view
 	localLogStart int64
-}
-
-// noWaitContext returns a context with which a fetch is started, and not waited for.
-func noWaitContext() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
 }
 
 // serveRead tries to answer a call from the caches. Otherwise it runs the call in the background, so that all its
@@ -57,7 +51,7 @@ func serveRead[T any](
 		}
 	}
 	k.id = uint64(c.opts.Node.First()) // An answer for an earlier first offset lacks messages.
-	value, _, err := try(noWaitContext())
+	value, _, err := try(watermark.NoWait)
 	if err == error(errPending) { //nolint:errorlint // Other errors have the same reason.
 		value, err = fetchSpec[T]{key: k, load: try}.get(ctx, &c.pendingReads)
 	}
@@ -308,7 +302,7 @@ func (r reader) trackStreakAndReadAhead(q queueKey, offset int64, b blockRef) {
 
 // fetchAhead starts the fetches for some blocks after a given one, or for the pages and indexes that list them.
 func (r reader) fetchAhead(q queueKey, after blockRef, blocks int) {
-	ctx, e, room := noWaitContext(), r.snapshot.extent(q), int64(aheadBytes)
+	ctx, e, room := watermark.NoWait, r.snapshot.extent(q), int64(aheadBytes)
 	for _, p := range r.snapshot.pages[r.snapshot.pageIndexAt(after.Log.From) : r.snapshot.pageIndexAt(e.lastRunLogOffset)+1] {
 		runs, err := r.blockRunsOf(ctx, p, q, e)
 		for _, run := range runs {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -77,7 +78,7 @@ func TestMoreReadersThanFitAllAdvance(t *testing.T) {
 		var readers sync.WaitGroup
 		var size atomic.Int64
 		for _, q := range queues {
-			readers.Go(func() { size.Add(w.consume(noWaitContext(), q, 2, time.Second)) })
+			readers.Go(func() { size.Add(w.consume(watermark.NoWait, q, 2, time.Second)) })
 		}
 		pass(10 * time.Second)
 		if used := w.blockCache.size(); used > w.room {
@@ -113,7 +114,7 @@ func TestAFrozenFetchIsSharedOutlivesItsCallsAndHoldsUpNoOtherQueue(t *testing.T
 		w.verify(qb)
 		w.bucket.Set(buckettest.None)
 		synctest.Wait()
-		if got, err := w.Read(noWaitContext(), "a", 0, 0); err != nil || len(got.Records) == 0 {
+		if got, err := w.Read(watermark.NoWait, "a", 0, 0); err != nil || len(got.Records) == 0 {
 			t.Errorf("%d records: %v", len(got.Records), err)
 		}
 	})
