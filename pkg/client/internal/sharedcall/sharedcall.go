@@ -9,10 +9,10 @@ import (
 const (
 	// mostRequests bounds the requests of one call.
 	mostRequests = 128
-	// longestGap is how long requests gather at most while a call is under way. Near the server, one call at a time
-	// then serves them all. Far from it, calls overlap.
+	// longestGap is how long requests gather at most. Near the server, one call at a time then serves them all. Far
+	// from it, calls overlap.
 	longestGap = 5 * time.Millisecond
-	// lingerFactor is how many times as long as a shared call has taken lingering requests gather after its answer.
+	// After a shared call, lingering requests gather for lingerFactor times its duration.
 	lingerFactor = 2
 )
 
