@@ -91,7 +91,6 @@ func (s *Set) flush() error {
 		return err
 	}
 	work := s.takeDirty()
-	s.hasRecreated = false
 	var u *summary.Summary
 	first, dropped := s.first, s.dropPending && s.settled
 	if s.dispatched != None && (s.dispatched != s.saved || dropped || s.lite.Changed()) {

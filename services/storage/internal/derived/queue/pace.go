@@ -12,7 +12,10 @@ const (
 )
 
 // flushWork is what a flush would have to write.
-type flushWork struct{ files, liteTopics int }
+type flushWork struct {
+	files, liteTopics int
+	mustReach         int64 // No flush is skipped until one has reached this log offset.
+}
 
 // flushPace is what Run knows of its last flush.
 type flushPace struct {
@@ -22,7 +25,7 @@ type flushPace struct {
 
 func (p *flushPace) skips(w flushWork, dispatched int64) bool {
 	allowed := max(min(w.files/filesPerSkip, maxSkipsForFiles), min(w.liteTopics/liteTopicsPerSkip, maxSkipsForLite))
-	if p.skipped < allowed && dispatched-p.dispatched < maxUnflushed {
+	if p.skipped < allowed && p.dispatched >= w.mustReach && dispatched-p.dispatched < maxUnflushed {
 		p.skipped++
 		return true
 	}
@@ -30,13 +33,14 @@ func (p *flushPace) skips(w flushWork, dispatched int64) bool {
 	return false
 }
 
-// postpones reports whether Run leaves out a flush. It never does while retention or a recreated queue needs one.
+// postpones reports whether Run leaves out a flush. It never does while retention waits for one.
 func (s *Set) postpones(p *flushPace) bool {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	work := flushWork{files: max(len(s.buffered), len(s.dirty))} // A queue may be in both lists.
+	files := max(len(s.buffered), len(s.dirty)) // A queue may be in both lists.
+	work := flushWork{files: files, mustReach: s.recreatedEnd}
 	if s.lite.Changed() {
 		work.liteTopics = s.lite.Len()
 	}
-	return !s.dropPending && !s.hasRecreated && p.skips(work, s.dispatched)
+	return !s.dropPending && p.skips(work, s.dispatched)
 }

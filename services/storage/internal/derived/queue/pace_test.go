@@ -11,6 +11,7 @@ func TestCostlyFlushesAreRarer(t *testing.T) {
 		{flushWork{files: 99, liteTopics: 100}, 1, 60},
 		{flushWork{files: 100}, 1, 30},
 		{flushWork{files: 50_000}, 1, 10},
+		{flushWork{files: 50_000, mustReach: 12}, 1, 12 + 8},
 		{flushWork{files: 50_000}, maxUnflushed, 60},
 		{flushWork{files: 100, liteTopics: 100_000}, 1, 10},
 		{flushWork{liteTopics: 100_000}, maxUnflushed, 60},

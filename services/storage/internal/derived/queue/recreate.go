@@ -41,7 +41,7 @@ func (s *Set) recreate(q *Queue, offset int64) error {
 		slog.String("topic", q.topic), slog.Int("queue", int(q.id)), slog.Int64("offset", offset),
 		slog.Int64("earlier", q.next-q.min))
 	q.setRecreated(offset)
-	s.hasRecreated = true
+	s.recreatedEnd = offset + 1
 	if err := q.truncate(0); err != nil {
 		return s.fail(fmt.Errorf("recreate queue %s/%d: %w", q.topic, q.id, err))
 	}

@@ -120,7 +120,7 @@ type Set struct {
 	starts       *summary.Summary // the queues at the first offset of the log, as saved; nil: not saved. Guarded by writing
 	settled      bool             // Settle has run. Guarded by writing
 	dropPending  bool             // Flush has to finish a DropBefore. Guarded by writing
-	hasRecreated bool             // Until the next flush, a crash would rebuild all queues. Guarded by writing
+	recreatedEnd int64            // A crash rebuilds all queues until a summary reaches this log offset. Guarded by writing
 
 	batched      atomic.Pointer[map[string]bool] // topics of type BatchCQ; nil: none
 	foreignCount atomic.Int64                    // queues that another program has made
