@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -32,7 +33,7 @@ func (s *Service) endInOneWrite(ctx context.Context, c *confirmation, endings []
 	if len(records) > 0 && !errors.Is(err, store.ErrNotConfirmed) {
 		err = s.closeAll(ctx, t, records...)
 	}
-	if errors.Is(err, store.ErrNotConfirmed) {
+	if errors.Is(err, store.ErrNotConfirmed) || len(records) == 0 && errors.Is(err, derived.ErrIndexBehind) {
 		return 0, err
 	}
 	for ; err == nil && written < len(records) && records[written].Err == nil; written++ {
