@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/watermark"
 )
 
 // dnsRemedy is the remedy for a lookup that is slow or has failed.
@@ -49,7 +50,5 @@ func pendingLookup(n *network.Network, addr string) error {
 	if n.Nodes().At(localKey(addr)) != nil {
 		return nil
 	}
-	now, cancel := context.WithCancel(context.Background())
-	cancel()
-	return n.AwaitNames(now, addr)
+	return n.AwaitNames(watermark.NoWait, addr)
 }

@@ -43,7 +43,7 @@ func table() map[string]string {
 		"pkg/internal/rawsocket":                "",
 		"pkg/internal/sampling":                 "",
 		"pkg/telemetry":                         "internal/sampling network pemfile",
-		"pkg/grpcx":                             "network backoff grpcx/protosniff internal/sampling internal/rawsocket pemfile",
+		"pkg/grpcx":                             "network backoff grpcx/protosniff internal/sampling internal/rawsocket pemfile watermark",
 		"pkg/grpcx/authz":                       "grpcx rights identity nearest network backoff durable vfs gen",
 		"services/internal/rights/follow":       "network grpcx grpcx/authz rights durable vfs backoff gen textfile",
 		"pkg/grpcx/protosniff":                  "",

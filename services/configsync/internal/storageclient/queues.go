@@ -205,7 +205,7 @@ func (q *Client) PrefetchBounds(ctx context.Context, topics []string) {
 	if err != nil || q.cacheGeneration != generation {
 		return
 	}
-	for topic, bounds := range ends { // The other names may be invalid, and would only fill the cache.
+	for topic, bounds := range ends { // Names that the storage does not know may be invalid, so they are not cached.
 		q.cachedBounds[topic], q.boundsFetchedAt[topic] = bounds, time.Now()
 	}
 }
