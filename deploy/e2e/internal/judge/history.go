@@ -34,6 +34,7 @@ type History struct {
 
 	logs         map[string]*logs // by broker group
 	splits       []period
+	brokenAt     []time.Time // when connections between servers were reset
 	restores     int
 	restoreSkips []restoreSkip
 	lackedTopics []lackedTopic
