@@ -181,7 +181,7 @@ func (f *Feed) idle(ctx context.Context, dispatched *watermark.Mark, seen int64)
 	defer cancel()
 	f.mu.Lock()
 	f.interrupt = cancel
-	started := f.started
+	started, stale := f.started, f.stale
 	f.mu.Unlock()
 	select {
 	case <-f.wake:
@@ -189,7 +189,7 @@ func (f *Feed) idle(ctx context.Context, dispatched *watermark.Mark, seen int64)
 	default:
 	}
 	until := f.flushAt
-	if f.flushing != nil { // its end comes as a request
+	if f.flushing != nil || stale { // The end of a flush comes as a request, and a stale index waits for a record.
 		until = time.Time{}
 	}
 	if !started {

@@ -220,3 +220,21 @@ func TestAReaderWaitsForNoRecordThatIsNotComing(t *testing.T) {
 		}
 	})
 }
+
+// A goroutine that spins stops the clock of the bubble, so that the test times out.
+func TestAFeedRestsWhileAnEmptiedLogStaysEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLog(4096, 0)
+		d, x := newDispatcher(t, l, memQueues(t)), &listIndex{}
+		f := d.Add("x", x, derived.AtOnce)
+		runUntilStop(t, d)
+		x.expect(t, f, putMore(l, nil, 3, 100)) // A flush of the index is now planned.
+		synctest.Wait()
+		x.with(func() { x.fail = errors.New("the offset is outside of the log") }) // The index will have to resume.
+		l.reset(8192)
+		check(t, d.Reset(8192))
+		synctest.Sleep(time.Hour)
+		x.with(func() { x.fail = nil })
+		x.expect(t, f, putMore(l, nil, 2, 100))
+	})
+}
