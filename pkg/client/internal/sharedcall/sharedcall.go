@@ -70,7 +70,7 @@ func (c *Call[Q, R]) awaitTurnAfter(linger bool) {
 	case <-c.answered:
 		if linger && len(c.Further) > 0 {
 			pause := lingerFactor * c.answeredAt.Sub(c.began)
-			time.Sleep(min(time.Until(c.answeredAt.Add(min(pause, longestGap))), time.Until(latest)))
+			time.Sleep(min(time.Until(c.answeredAt.Add(min(pause, longestGap))), time.Until(latest))) //nolint:forbidigo // a gap
 		}
 	case <-time.After(longestGap):
 	}

@@ -74,7 +74,7 @@ func TestOnlyLingeringRequestsWaitAfterASharedCall(t *testing.T) {
 			calls := Calls[int, int]{Linger: c.linger}
 			first, _ := calls.Join(t.Context(), 1)
 			second := joinLater(t.Context(), &calls, 2, func(call *Call[int, int]) {
-				time.Sleep(c.took)
+				synctest.Sleep(c.took)
 				call.Answer(nil)
 			})
 			if c.shared {
