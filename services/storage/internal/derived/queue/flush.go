@@ -39,7 +39,7 @@ func (s *Set) Run(ctx context.Context) error {
 	retry := time.NewTicker(spaceRetry)
 	defer retry.Stop()
 	full := false
-	var last flushPace
+	skipped := 0
 	sizesSavedAt := time.Now()
 	for {
 		select {
@@ -53,9 +53,11 @@ func (s *Set) Run(ctx context.Context) error {
 			if err := s.tendSizes(ctx, &sizesSavedAt); err != nil {
 				return err
 			}
-			if s.postpones(&last) {
+			if skipped < s.allowedSkips() {
+				skipped++
 				continue
 			}
+			skipped = 0
 		}
 		err := s.Flush()
 		if err == nil {

@@ -14,33 +14,30 @@ const (
 // flushWork is what a flush would have to write.
 type flushWork struct {
 	files, liteTopics int
-	mustReach         int64 // No flush is skipped until one has reached this log offset.
+	logBytes          int64 // how far the queues have gone past the saved summary
 }
 
-// flushPace is what Run knows of its last flush.
-type flushPace struct {
-	skipped    int   // intervals since
-	dispatched int64 // log offset
-}
-
-func (p *flushPace) skips(w flushWork, dispatched int64) bool {
-	allowed := max(min(w.files/filesPerSkip, maxSkipsForFiles), min(w.liteTopics/liteTopicsPerSkip, maxSkipsForLite))
-	if p.skipped < allowed && p.dispatched >= w.mustReach && dispatched-p.dispatched < maxUnflushed {
-		p.skipped++
-		return true
+// allowedSkips returns how many intervals Run may skip before this flush.
+func (w flushWork) allowedSkips() int {
+	if w.logBytes >= maxUnflushed {
+		return 0
 	}
-	*p = flushPace{dispatched: dispatched}
-	return false
+	return max(min(w.files/filesPerSkip, maxSkipsForFiles), min(w.liteTopics/liteTopicsPerSkip, maxSkipsForLite))
 }
 
-// postpones reports whether Run leaves out a flush. It never does while retention waits for one.
-func (s *Set) postpones(p *flushPace) bool {
+// allowedSkips returns how many intervals Run may skip. It skips none while retention or a recreated queue needs a flush.
+func (s *Set) allowedSkips() int {
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	if s.dropPending || s.recreatedEnd > max(s.saved, 0) {
+		return 0
+	}
 	files := max(len(s.buffered), len(s.dirty)) // A queue may be in both lists.
-	work := flushWork{files: files, mustReach: s.recreatedEnd}
+	work := flushWork{files: files, logBytes: s.dispatched - s.saved}
 	if s.lite.Changed() {
 		work.liteTopics = s.lite.Len()
 	}
-	return !s.dropPending && p.skips(work, s.dispatched)
+	return work.allowedSkips()
 }
