@@ -174,7 +174,6 @@ func (e *episode) slow(m *world.Machine) {
 
 func (e *episode) reset(m *world.Machine) {
 	hosts, text := e.others(m)
-	e.history.BreakConnections()
 	e.heal(e.harmLinks("the connections of "+m.Name+" to "+text+" are reset", m, hosts, func(h *simnet.Host) func() {
 		m.Host.Reset(h)
 		return func() {}

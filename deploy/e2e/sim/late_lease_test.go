@@ -54,3 +54,29 @@ func TestALeaseOnItsWayIsGivenBack(t *testing.T) {
 		})
 	}
 }
+
+// A connection is reset while the coordinator's answer is on its way to a far proxy. The proxy's next try must get the
+// message, although the consumer has named no attempt id.
+func TestALeaseOnAResetConnectionIsRepeated(t *testing.T) {
+	onStage(t, "sync", world.Services, func(s *stage) {
+		const roundTrip = 150 * time.Millisecond
+		far := s.world.Proxies[0]
+		consumer := s.grpcCallerAt(far, "orders", "readers")
+		s.addTopic("orders", "NORMAL", 1)
+		consumer.receive(0) // The group starts before the message.
+		s.moveApart(simnet.Path{RoundTrip: roundTrip}, far)
+		// One of these resets meets the answer, however many round trips come before it.
+		for after := time.Duration(0); after < 4*roundTrip; after += roundTrip / 4 {
+			if !s.store("<message>") {
+				s.t.Fatal("the message is not confirmed")
+			}
+			reset := time.AfterFunc(after, func() { far.Host.Reset(s.master.Host) })
+			got := consumer.receive(5 * time.Second)
+			reset.Stop()
+			if len(got) != 1 {
+				s.t.Fatalf("with a reset after %v, the consumer gets %d messages within 5 s, want 1", after, len(got))
+			}
+			consumer.acknowledge(got[0])
+		}
+	})
+}

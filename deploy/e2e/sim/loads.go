@@ -139,7 +139,6 @@ func (e *episode) disturbRush(ctx context.Context, g *world.Group) (_ impact, is
 func (e *episode) resetProxies(master *world.Machine) impact {
 	h := e.begin("the connections of the proxies to "+master.Name+" are reset", master)
 	h.heal = func() {}
-	e.history.BreakConnections()
 	for _, proxy := range e.world.Proxies {
 		proxy.Host.Reset(master.Host)
 	}

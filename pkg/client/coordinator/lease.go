@@ -21,6 +21,7 @@ const lateAnswerWait = 10 * time.Second
 func (c *Client) lease(
 	ctx context.Context, r *Request, waitEnd, effortEnd time.Time,
 ) (resp *configsyncv1.LeaseResponse, asked time.Time, err error) {
+	firstID, tries := rand.Uint64()|1, uint32(0)
 	err = c.leaders.do(ctx, effortEnd, func(n *node) error {
 		return c.afterReplay(ctx, n, func() (err error) {
 			if asked = time.Now(); r.Ordered || r.Lite {
@@ -32,8 +33,9 @@ func (c *Client) lease(
 				Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
 				Start: r.Start, StartLocal: r.StartLocal, Filter: cmp.Or(r.Filter, r.Tags), Caller: c.journal.caller,
 				MinConsumeTimeout: durationpb.New(r.MinConsumeTimeout), Lite: r.Lite, LiteToken: r.LiteToken,
-				FilterDigest: r.FilterDigest,
+				FilterDigest: r.FilterDigest, CallId: firstID + uint64(tries), FailedTries: tries,
 			})
+			tries++
 			return err
 		})
 	})
@@ -58,7 +60,6 @@ func (c *Client) leaseAt(
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	req.CallId = rand.Uint64() | 1
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	answers, abandoned := make(chan leaseAnswer), make(chan struct{})
 	isStarted := c.spawn(func() {

@@ -34,7 +34,6 @@ type History struct {
 
 	logs         map[string]*logs // by broker group
 	splits       []period
-	brokenAt     []time.Time // when connections between servers were reset
 	restores     int
 	restoreSkips []restoreSkip
 	lackedTopics []lackedTopic

@@ -172,19 +172,6 @@ func TestTheOrderOfPriorities(t *testing.T) {
 			lowFirst(s)
 		})
 	}
-	afterAReset := func(lowAfter, highAfter int) func(story) {
-		return backlog(2, ledByA, func(s story) {
-			s.BreakConnections()
-			s.pass(lowAfter, ledByA)
-			s.work("x", "low")
-			s.pass(highAfter, ledByA)
-			s.work("x", "high")
-		})
-	}
-	tell(t, "", map[string]func(story){"a reset may have lost its lease": afterAReset(2, 8)})
-	tell(t, PassedOver, map[string]func(story){
-		"it comes before such a lease could end": afterAReset(2, 1), "such a lease has ended": afterAReset(12, 1),
-	})
 	behindPoison := func(isArchived, isDeadBefore bool) func(story) {
 		return func(s story) {
 			deadLetter := Record{ID: "poison", Topic: "%DLQ%t", Retry: true}

@@ -53,7 +53,7 @@ func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
 	receive := period{asked, earlier.received}
 	inFlight := urgent.handout.Asked.Before(receive.to) || slices.ContainsFunc(h.misses[m.Topic], func(p period) bool {
 		return p.to.After(m.sent) && p.meets(period{asked.Add(-lostAnswerTime), receive.to})
-	}) || h.hasJustWoken(record.broker, asked) || h.mayBeInBrokenAnswer(urgent, asked)
+	}) || h.hasJustWoken(record.broker, asked)
 	// A stand-in or a second master may lack the message.
 	elsewhere := slices.ContainsFunc(around(h.states[record.broker], receive.from, receive.to), func(s State) bool {
 		return s.StandIn || len(s.Leaders) != 1
@@ -61,20 +61,6 @@ func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
 	// A promoted node cannot hand out a message that only a later promotion has brought back.
 	elsewhere = elsewhere || receive.meetsAny(record.lacked)
 	return !inFlight && !elsewhere && !h.waitsForArchive(record, receive) && !h.passedByReset(m)
-}
-
-// BreakConnections notes that connections between servers are reset, which loses the answers on them.
-func (h *History) BreakConnections() {
-	defer h.lock()()
-	h.brokenAt = append(h.brokenAt, time.Now())
-}
-
-// mayBeInBrokenAnswer reports whether a message may have been invisible at a time, because a reset has lost its lease on
-// the way to a proxy. Such a message comes only after unsentTime; see the guide to priority messages.
-func (h *History) mayBeInBrokenAnswer(d *Delivery, at time.Time) bool {
-	return d.received.Sub(d.message.sent) >= unsentTime && slices.ContainsFunc(h.brokenAt, func(broken time.Time) bool {
-		return d.message.sent.Before(broken) && broken.Before(at) && at.Sub(broken) < unsentTime
-	})
 }
 
 // hasJustWoken reports whether the leader of a broker group has returned from a silence within unsentTime before a

@@ -402,7 +402,10 @@ type LeaseRequest struct {
 	// Internal. Tells filters apart whose `filter` is not a complete tag expression; otherwise 0.
 	FilterDigest uint64 `protobuf:"fixed64,19,opt,name=filter_digest,json=filterDigest,proto3" json:"filter_digest,omitempty"`
 	// A random number by which EndLease can name this call; 0: none.
-	CallId        uint64 `protobuf:"fixed64,20,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	CallId uint64 `protobuf:"fixed64,20,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	// So many tries of this request have failed, with the numbers just below call_id. Without an attempt_id, the
+	// messages that the last 100 of them have leased are given back.
+	FailedTries   uint32 `protobuf:"varint,21,opt,name=failed_tries,json=failedTries,proto3" json:"failed_tries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -573,6 +576,13 @@ func (x *LeaseRequest) GetFilterDigest() uint64 {
 func (x *LeaseRequest) GetCallId() uint64 {
 	if x != nil {
 		return x.CallId
+	}
+	return 0
+}
+
+func (x *LeaseRequest) GetFailedTries() uint32 {
+	if x != nil {
+		return x.FailedTries
 	}
 	return 0
 }
@@ -2750,7 +2760,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/activity.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a\x1ftandem/configsync/v1/lite.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a!tandem/configsync/v1/unread.proto\"\xc9\x05\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/activity.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a\x1ftandem/configsync/v1/lite.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a!tandem/configsync/v1/unread.proto\"\xec\x05\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2775,7 +2785,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\vstart_local\x18\x12 \x01(\bR\n" +
 	"startLocal\x12#\n" +
 	"\rfilter_digest\x18\x13 \x01(\x06R\ffilterDigest\x12\x17\n" +
-	"\acall_id\x18\x14 \x01(\x06R\x06callIdB\v\n" +
+	"\acall_id\x18\x14 \x01(\x06R\x06callId\x12!\n" +
+	"\ffailed_tries\x18\x15 \x01(\rR\vfailedTriesB\v\n" +
 	"\t_queue_id\"@\n" +
 	"\x0fEndLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +

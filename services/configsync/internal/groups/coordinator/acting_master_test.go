@@ -61,6 +61,17 @@ func TestAStandInSharesMessages(t *testing.T) {
 	})
 }
 
+// The master may have ended that lease, and may have given the next messages to another member.
+func TestAStandInRepeatsNoOrderedBatch(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		req := &request{AttemptId: "a", Ordered: true}
+		r.expect(req, 0, 1)
+		r.loseMaster(r.snapshot())
+		r.expect(req)
+	})
+}
+
 func TestAStandInGivesNoTokenForLiteTopics(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()

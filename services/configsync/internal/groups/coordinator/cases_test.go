@@ -47,6 +47,23 @@ func TestAnAttemptIDGetsItsBatchAgain(t *testing.T) {
 	})
 }
 
+func TestARetryGetsWhatItsBrokenTryHasLeased(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 3)
+		r.lease(&request{CallId: 12, FailedTries: 2, MaxMessages: 2})
+		r.expect(&request{CallId: 21, FailedTries: 1}, 2) // The retry of another call does not get them.
+		r.expect(&request{CallId: 11, FailedTries: 1})    // Neither does an earlier try that arrives late.
+		again := r.expect(&request{CallId: 14, FailedTries: 4}, 0, 1)
+		r.check(again[0].Attempt == 1, "the lost answer has used up an attempt: %v", again)
+
+		// The coordinator has not noticed that the connection of this try has broken.
+		r.after(0, func() { r.expectAfter(time.Second, &request{CallId: 30}) })
+		pass(time.Second)
+		r.after(time.Second, func() { r.put("T", 0, 1) })
+		r.expectAfter(time.Second, &request{CallId: 31, FailedTries: 1}, 3)
+	})
+}
+
 func TestHeartbeatsRenewUpToTheLimit(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.setGroup(func(g *entry.GroupConfig) { g.ConsumeTimeoutMinutes = 5 })

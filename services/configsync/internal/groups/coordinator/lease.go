@@ -130,11 +130,11 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 	if w.lease.Ordered {
 		sub.recordCaller(now, req.GetCaller())
 	}
-	// An earlier try of the request must not get what this one waits for.
-	if other := sub.byAttemptID[w.lease.AttemptID]; other != nil {
-		other.wake()
+	w.wakeEarlierTries()
+	if w.failedTries() > 0 {
+		w.returnLostLeases(now, sub)
 	}
-	if w.lease.MayRepeatReceive() {
+	if w.mayRepeatReceive() {
 		for _, q := range sub.queues {
 			if w.readsQueue(q) {
 				w.addLeasedRuns(q, q.RepeatReceive(now, w.lease))
@@ -195,6 +195,7 @@ func (in *waitQueue) newLease(
 	now int64, topic string, req *configsyncv1.LeaseRequest,
 ) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
+		CallID:      req.GetCallId(),
 		InvisibleMs: cmp.Or(limits.CeilMillis(req.GetInvisible()), minute),
 		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), in.groupConfig.RetryMax+1)),
 		Ordered:     req.GetOrdered() || in.groupConfig.ConsumeMessageOrderly,

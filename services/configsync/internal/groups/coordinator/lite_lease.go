@@ -47,8 +47,11 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 		return nil, errRepeatLite
 	}
 	lg.touchCaller(now, req.GetCaller())
-	if other := lg.byAttemptID[w.lease.AttemptID]; other != nil { // An earlier try of the request must get nothing.
-		other.wake()
+	w.wakeEarlierTries()
+	if w.lite.member.HasRecentAttemptID(w.isFailedTry) { // Most retries are spared the search.
+		for _, sub := range lg.group.subs {
+			w.returnLostLeases(now, sub)
+		}
 	}
 	lg.repeatReceive(now, w)
 	if w.isRepeatCall = len(w.leasedRuns) > 0; w.isRepeatCall || lg.tryLease(now, w) ||
@@ -62,7 +65,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 // calls are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
 func (lg *liteGroup) repeatReceive(now int64, w *leaseCall) {
 	m := w.lite.member
-	if !w.lease.MayRepeatReceive() || !w.req.GetRenew() && !m.MayHaveUsedAttemptID(w.lease.AttemptID, now) {
+	if !w.mayRepeatReceive() || !w.req.GetRenew() && !m.MayHaveUsedAttemptID(w.lease.AttemptID, now) {
 		return
 	}
 	m.MarkOldLeasesSearched()
@@ -116,8 +119,8 @@ func (lg *liteGroup) tryLease(now int64, w *leaseCall) bool {
 		}
 	}
 	lg.requeueOverQuota(now, m, refused)
-	if len(w.leasedRuns) > 0 && w.lease.AttemptID != 0 {
-		m.RecordAttemptID(w.lease.AttemptID)
+	if id := cmp.Or(w.lease.AttemptID, w.lease.CallID); id != 0 && len(w.leasedRuns) > 0 {
+		m.RecordAttemptID(id)
 	}
 	return len(w.leasedRuns)+len(w.lite.lostTopics) > 0
 }

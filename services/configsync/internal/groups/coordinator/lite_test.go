@@ -492,3 +492,17 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		r.check(len(r.c.snapshotFile.Latest().Data) < count, "the snapshot has %d bytes", len(r.c.snapshotFile.Latest().Data))
 	})
 }
+
+func TestARetryGetsTheLiteTopicsOfItsBrokenTry(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a", "b")
+		r.putLite("a", 1)
+		r.putLite("b", 1)
+		lost := &answer{ctx: r.ctx}
+		r.must(r.c.Lease(&request{Group: "G", Topic: "T", ClientId: "one", Lite: true, CallId: 1}, lost))
+		r.check(len(lost.resp.GetRuns()) == 2, "the first try has got %v", lost.resp)
+		got, err := r.tryLite("one", &request{CallId: 2, FailedTries: 1})
+		r.check(err == nil && got.text == "a0 b0", "the retry has got %q, %v", got.text, err)
+	})
+}

@@ -24,6 +24,7 @@ type Member struct {
 type Lease struct {
 	DeliveryID      uint64 // no other lease ever has it, and later ones have higher numbers
 	AttemptID       uint64 // a retried request has the same id; 0: none
+	CallID          uint64 // the call that has got the lease, which is not saved; 0: none
 	Member          *Member
 	InvisibleMs     int64
 	MaxRenewMs      int64 // the member's calls renew the lease until it has been idle so long; 0: no renewal

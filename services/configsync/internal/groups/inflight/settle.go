@@ -92,6 +92,16 @@ func (q *Queue) ReturnUnsent(offset int64, delivery uint64, leftOut bool) Settle
 	return Unchanged
 }
 
+// ReturnUnsentOfCalls ends the leases of the calls whose answers were lost, and reports whether the queue had one.
+func (q *Queue) ReturnUnsentOfCalls(isLost func(callID uint64) bool) (found bool) {
+	for _, e := range q.openEntries {
+		if e.lease != nil && isLost(e.lease.CallID) {
+			found = q.ReturnUnsent(e.offset, e.lease.DeliveryID, false) == Applied || found
+		}
+	}
+	return found
+}
+
 // Postpone sets the time at which a message is due again. It may overtake MarkSent.
 func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) SettleResult {
 	e, result := q.entryOfDelivery(offset, delivery)

@@ -68,10 +68,15 @@ func (m *Member) AcceptsSyncToken(token uint64, now int64) bool {
 	return token == 0 || token == m.SyncToken() || m.inheritedAllChanges && now < exactTime
 }
 
-// RecordAttemptID remembers the attempt id of a receive that has got messages.
+// RecordAttemptID remembers the attempt id of a receive that has got messages, or else the id of its call.
 func (m *Member) RecordAttemptID(id uint64) {
 	copy(m.recentAttemptIDs[1:], m.recentAttemptIDs[:])
 	m.recentAttemptIDs[0] = id
+}
+
+// HasRecentAttemptID reports whether one of the ids that RecordAttemptID has remembered matches.
+func (m *Member) HasRecentAttemptID(matches func(uint64) bool) bool {
+	return slices.ContainsFunc(m.recentAttemptIDs[:], matches)
 }
 
 // MayHaveUsedAttemptID reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these
