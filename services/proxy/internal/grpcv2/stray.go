@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// strayAgainAfter is how long after a failed send a producer counts as one that has found no other proxy.
+	// strayAgainAfter is how long a producer that was sent on counts as one that has found no other proxy.
 	strayAgainAfter = 30 * time.Second
 	// strayPause is the least time between two results of TakeStrayProducers. Behind a load balancer all clients have
 	// one address, and consumers must still be able to connect for most of the time.
@@ -20,10 +20,10 @@ const (
 	maxStrays  = 10_000
 )
 
-// strayProducers finds the producers whose sends have just begun to fail. At an isolated proxy, they have probably not
-// tried the other proxies yet.
+// strayProducers finds the producers whose sends fail. At an isolated proxy, they have probably not tried the other
+// proxies lately.
 type strayProducers struct {
-	lastFailure core.Generations[string, time.Time] // by client id
+	notedAt core.Generations[string, time.Time] // by client id
 
 	mu      sync.Mutex
 	addrs   []string
@@ -34,9 +34,10 @@ type strayProducers struct {
 func (s *Server) noteFailedSend(ctx context.Context) {
 	p, now := &s.strays, time.Now()
 	caller, ok := peer.FromContext(ctx)
-	if !ok || now.Sub(p.lastFailure.Put(clientID(ctx), now)) < strayAgainAfter {
+	if !ok || now.Sub(p.notedAt.Get(clientID(ctx))) < strayAgainAfter {
 		return
 	}
+	p.notedAt.Put(clientID(ctx), now)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.addrs) < maxStrays {
@@ -45,7 +46,7 @@ func (s *Server) noteFailedSend(ctx context.Context) {
 }
 
 // TakeStrayProducers returns the addresses of the connections that an isolated proxy should end, because the sends of
-// their producers have just begun to fail. It is called about once a second. Unless isolated, it forgets them.
+// their producers fail. It is called about once a second. Unless isolated, it forgets them.
 func (s *Server) TakeStrayProducers(isolated bool) (addrs []string) {
 	p := &s.strays
 	p.mu.Lock()
