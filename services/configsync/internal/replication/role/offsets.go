@@ -43,6 +43,16 @@ func mayLackRetryMessages(r storageclient.Role, t *table.Table, known []epochs.H
 		!r.HasAllOfEpoch(epoch) && (!r.HowEpochBegan.GetSameNode() || r.HowEpochBegan.GetPreviousEpoch() != epoch)
 }
 
+// mayBeOfLostSite reports whether t is of an earlier generation, and the present log may lack the end of its epoch. The
+// holds do not cover that case, as they end when the slaves of one site have a retry.
+func mayBeOfLostSite(r storageclient.Role, t *table.Table, known []epochs.History) bool {
+	epoch, firstTrusted := t.Version().Epoch, epochs.GenerationOf(r.Epoch)
+	if r.SiteStatus.GetSwitched() { // The site that has handed over has not lost, whichever of its epochs a table has.
+		firstTrusted--
+	}
+	return epoch != 0 && epochs.GenerationOf(epoch) < firstTrusted && mayLackRetryMessages(r, t, known)
+}
+
 // adoptOffsets joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table
 // is valid up to where the log of its epoch diverges from the present log. imported says that an operator has just
 // imported the local table.
@@ -67,7 +77,8 @@ func (m *Manager) adoptOffsets(
 		}
 		peers = append(peers, table.OffsetSource{
 			Table: p.table, Limit: limit, MayLackRetries: mayLackRetryMessages(r, p.table, p.histories),
-			IsOfRivalEpoch: r.HistoryIfMaster.HasConflictingEpoch(p.table.Version().Epoch, p.histories),
+			IsOfRivalLog: r.HistoryIfMaster.HasConflictingEpoch(p.table.Version().Epoch, p.histories) ||
+				mayBeOfLostSite(r, p.table, p.histories),
 		})
 	}
 	below := divergenceOffset(r, own, m.Histories())
@@ -88,7 +99,7 @@ func (m *Manager) adoptOffsets(
 	}
 	source := table.OffsetSource{
 		Limit: limit, MayLackRetries: mayLackRetryMessages(r, own, m.Histories()),
-		HasForeignEpoch: m.tables.HasForeignEpoch(k),
+		HasForeignEpoch: m.tables.HasForeignEpoch(k), IsOfRivalLog: !imported && mayBeOfLostSite(r, own, m.Histories()),
 	}
 	n, err := m.tables.AdoptOffsets(ctx, k, r.Epoch, source, peers)
 	if n > 0 {

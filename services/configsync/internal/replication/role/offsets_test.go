@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"testing"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
@@ -139,14 +140,6 @@ func TestTheOffsetsOfARivalEpochOnlyFillGaps(t *testing.T) {
 	historyWith := func(id uint64) epochs.History {
 		return epochs.History{{Epoch: 1, ID: 1}, {Epoch: 2, Start: 100, ID: id}}
 	}
-	tableOf := func(offsetOfGroup map[string]int64) *table.Table {
-		e := table.New(entry.ConsumerOffsets).Edit(2, 0)
-		for group, offset := range offsetOfGroup {
-			e.CommitOffset(table.Commit{Topic: "t", Group: group, Offset: offset})
-		}
-		offsets, _ := e.Finish()
-		return offsets
-	}
 	for name, c := range map[string]struct {
 		history epochs.History
 		want    int64
@@ -155,11 +148,11 @@ func TestTheOffsetsOfARivalEpochOnlyFillGaps(t *testing.T) {
 		"a rival epoch":  {historyWith(ownID), 50},
 		"a later epoch":  {append(historyWith(ownID), epochs.Entry{Epoch: 3, Start: 120, ID: 9}), 50},
 	} {
-		tables := &adopting{offsets: tableOf(map[string]int64{"old": 50})}
+		tables := &adopting{offsets: offsetTable(2, map[string]int64{"old": 50})}
 		o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
 		m := &Manager{opts: o, tables: tables, storageQueues: oneQueue{}}
 		role := storageclient.Role{Epoch: c.history.Last().Epoch, HistoryIfMaster: c.history}
-		pulled := []peerOffsets{{tableOf(map[string]int64{"old": 51, "new": 30}), []epochs.History{historyWith(otherID)}}}
+		pulled := []peerOffsets{{offsetTable(2, map[string]int64{"old": 51, "new": 30}), []epochs.History{historyWith(otherID)}}}
 		if err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, pulled, false); err != nil {
 			t.Fatal(err)
 		}
@@ -169,4 +162,46 @@ func TestTheOffsetsOfARivalEpochOnlyFillGaps(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The main site has lost a split, and gets a planned switch before its config sync nodes have copied the standby. Its
+// own offset has passed a message whose retry was truncated, and no hold says so, as all its slaves had that retry.
+func TestTheOffsetsOfASiteThatHasLostOnlyFillGaps(t *testing.T) {
+	lost, standby, present := int64(1), epochs.GenerationFloor(1)+1, epochs.GenerationFloor(2)+1
+	history := epochs.History{ // The standby has restarted since its table's epoch.
+		{Epoch: lost, ID: 1},
+		{Epoch: standby, Start: 36, ID: 2},
+		{Epoch: standby + 1, Start: 50, ID: 3},
+		{Epoch: present, Start: 60, ID: 4},
+	}
+	role := storageclient.Role{
+		Epoch: present, HistoryIfMaster: history, SiteStatus: &storagev1.SiteStatus{Switched: true},
+		HowEpochBegan: &storagev1.Succession{PreviousEpoch: standby + 1, Complete: true},
+	}
+	offsetsOfLoser := map[string]int64{"old": 49, "new": 30}
+	tables := &adopting{offsets: offsetTable(lost, offsetsOfLoser)}
+	o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
+	m := &Manager{opts: o, tables: tables, storageQueues: oneQueue{}}
+	pulled := []peerOffsets{
+		{offsetTable(lost, offsetsOfLoser), []epochs.History{history[:1]}},
+		{offsetTable(standby, map[string]int64{"old": 32}), []epochs.History{history[:2]}},
+	}
+	if err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, pulled, false); err != nil {
+		t.Fatal(err)
+	}
+	for group, want := range map[string]int64{"old": 32, "new": 30} {
+		if at, _ := tables.offsets.Offset("t", group, 0); at.Offset != want {
+			t.Errorf("the group %q is at %d, want %d", group, at.Offset, want)
+		}
+	}
+}
+
+// offsetTable returns a table of an epoch with offsets in the topic t.
+func offsetTable(epoch int64, offsetOfGroup map[string]int64) *table.Table {
+	e := table.New(entry.ConsumerOffsets).Edit(epoch, 0)
+	for group, offset := range offsetOfGroup {
+		e.CommitOffset(table.Commit{Topic: "t", Group: group, Offset: offset})
+	}
+	offsets, _ := e.Finish()
+	return offsets
 }

@@ -44,10 +44,10 @@ type OffsetSource struct {
 	MayLackRetries bool
 	// HasForeignEpoch says that the table's state version may be an epoch of RocketMQ's controller.
 	HasForeignEpoch bool
-	// IsOfRivalEpoch says that the present log has another epoch with the number of the table's, as on an old copy.
-	// The offsets may have passed messages whose retries only the rival log has, and no hold says so any more. So they
-	// count only for the queues that all other tables lack.
-	IsOfRivalEpoch bool
+	// IsOfRivalLog says that the table's log has lost against the present one, as after a split of the sites or on an
+	// old copy. The offsets may have passed messages whose retries only that log has, and no hold says so any more. So
+	// they count only for the queues that all other tables lack.
+	IsOfRivalLog bool
 
 	// lacksRetryOf says, for each group with a RetryLogEndKey, whether the present log ends before that.
 	lacksRetryOf map[string]bool
@@ -177,13 +177,13 @@ func highestValidOffset(sources []OffsetSource, key string, joined entry.QueueOf
 	end, queue := int64(entry.NoOffset), joined.Queue
 	isTrustedAndHasQueue := func(s OffsetSource) bool {
 		_, hasQueue := s.offset(key, queue)
-		return hasQueue && !s.IsOfRivalEpoch
+		return hasQueue && !s.IsOfRivalLog
 	}
 	for _, s := range sources {
 		if end >= joined.Offset {
 			break
 		}
-		if s.IsOfRivalEpoch && slices.ContainsFunc(sources, isTrustedAndHasQueue) {
+		if s.IsOfRivalLog && slices.ContainsFunc(sources, isTrustedAndHasQueue) {
 			continue
 		}
 		q, ok := s.offset(key, queue)
