@@ -52,6 +52,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 		for _, sub := range lg.group.subs {
 			w.returnLostLeases(now, sub)
 		}
+		lg.group.offerResent()
 	}
 	lg.repeatReceive(now, w)
 	if w.isRepeatCall = len(w.leasedRuns) > 0; w.isRepeatCall || lg.tryLease(now, w) ||
