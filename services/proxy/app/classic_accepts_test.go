@@ -23,20 +23,21 @@ func TestEveryRefusalOfASendHasFields(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, "NORMAL")
 	for cause, send := range map[string]struct {
-		c    *classicClient
+		by   *rig
 		f    fields
 		body string
 	}{
-		"no account":       {r.classic(), nil, "x"},
-		"no right":         {r.may(sub).classic(), nil, "x"},
-		"an invalid field": {r.may("Super").classic(), fields{"f": "none"}, "x"},
-		"a large header":   {r.may("Super").classic(), fields{"i": strings.Repeat("x", frame.MaxHeader)}, "x"},
-		"a large body":     {r.may("Super").classic(), nil, strings.Repeat("x", 4<<20+1)},
+		"no account":       {r, nil, "x"},
+		"no right":         {r.may(sub), nil, "x"},
+		"an invalid field": {r.may("Super"), fields{"f": "none"}, "x"},
+		"a large header":   {r.may("Super"), fields{"i": strings.Repeat("x", frame.MaxHeader)}, "x"},
+		"a large body":     {r.may("Super"), nil, strings.Repeat("x", 4<<20+1)},
 	} {
+		c := send.by.classic() // It connects only now, because a connection must begin to speak within 10 s.
 		for _, code := range []int32{10, 310, 320, 324, 325} {
-			f := send.c.sendFields()
+			f := c.sendFields()
 			maps.Copy(f, send.f)
-			a := send.c.begin(code, f, send.body)()
+			a := c.begin(code, f, send.body)()
 			if a.Code == 0 || a.Fields["MSG_REGION"] != "DefaultRegion" || a.Fields["TRACE_ON"] != "true" {
 				t.Errorf("request %d with %s: code %d, fields %v", code, cause, a.Code, a.Fields)
 			}
