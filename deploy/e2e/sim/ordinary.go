@@ -285,7 +285,14 @@ func (r *run) sendAway(step string, s apps.Stream, absence time.Duration) {
 	r.history.Allow(impact{at: time.Now(), membersChange: true}.allowance(step, s))
 	r.apps.KeepAway(s.Topic, absence)
 	// The members return together, and divide the queues anew while the first one already reads.
-	r.history.Allow(impact{at: time.Now().Add(absence), membersChange: true}.allowance(step, s))
+	// Classic members divide them by themselves, so each further one can repeat what the others have just read.
+	divisions := 1
+	if hasClassicGroup(s) {
+		divisions = max(r.apps.Members(s.Topic)-1, 1)
+	}
+	for range divisions {
+		r.history.Allow(impact{at: time.Now().Add(absence), membersChange: true}.allowance(step, s))
+	}
 }
 
 func (e *episode) promoteHalfTheTime(ctx context.Context, g *world.Group) impact {

@@ -75,7 +75,7 @@ func (r *run) awaitDrain(ctx context.Context, b *admin.Broker, s apps.Stream, se
 		}
 		if now := config.ServedQueues(topic); err == nil && now != served {
 			r.logf("operator", "sees that %s serves %d queues of %s", b.Name, now, s.Topic)
-			if served = now; r.apps.HasSeveralMembers(s.Topic) {
+			if served = now; r.apps.Members(s.Topic) > 1 {
 				r.allowRebalance(s)
 			}
 		} else if time.Now().After(end) {
@@ -92,7 +92,7 @@ func (r *run) allowRebalance(s apps.Stream) {
 		return
 	}
 	a := judge.Allowance{Step: queuesStep, Topic: s.Topic, At: time.Now(), Waits: newQueueTime}
-	if r.apps.HasSeveralMembers(s.Topic) {
+	if r.apps.Members(s.Topic) > 1 {
 		a.Repeats = impact{membersChange: true}.repeats(s)
 	}
 	r.history.Allow(a)

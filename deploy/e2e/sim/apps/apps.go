@@ -220,8 +220,8 @@ func (a *Apps) awaitRestart(ctx context.Context, sending, leave <-chan struct{},
 	}
 }
 
-// HasSeveralMembers reports whether the group of a topic has more than one member.
-func (a *Apps) HasSeveralMembers(topic string) bool { return a.habits[topic].members > 1 }
+// Members returns how many members the group of a topic has.
+func (a *Apps) Members(topic string) int { return a.habits[topic].members }
 
 // PoisonAll says whether listeners always fail on the messages that are sent from now on, except in FIFO topics.
 func (a *Apps) PoisonAll(on bool) { a.poisoning.Store(on) }
