@@ -99,7 +99,7 @@ func (w *walk) stepOthers(held []message) []message {
 			Group: group, Topic: topic, ClientId: id, Renew: id == "0", MaxMessages: 4, Invisible: seconds(4),
 		})...)
 	case n < 11:
-		w.c.DropIdleSubscriptions(group)
+		w.must(w.c.DropIdleSubscriptions(w.ctx(), group))
 	case n < 20:
 		w.transit([]configsyncv1.Transit{written, arrived}[w.IntN(2)], held[w.IntN(len(held))])
 	default:

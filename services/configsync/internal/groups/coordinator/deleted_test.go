@@ -334,3 +334,17 @@ func TestTheMessagesOfATopicWithoutAnEntryCanBeDeleted(t *testing.T) {
 		r.expect(&request{}, 3)
 	})
 }
+
+// The removal that follows would miss a sweep's first commit in a queue, and the deleted group would keep that offset.
+func TestSubscriptionsAreDroppedOnlyAfterARunningSweep(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 1)
+		r.ack(r.expect(&request{}, 0)...)
+		sweep := r.c.session.Load().saver.commitLock
+		r.must(sweep.Acquire(r.ctx()))
+		r.after(time.Second, sweep.Release)
+		began := time.Now()
+		r.must(r.c.DropIdleSubscriptions(r.ctx(), "G"))
+		r.check(time.Since(began) == time.Second, "they are dropped after %v, while the sweep takes 1s", time.Since(began))
+	})
+}

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"runtime"
 	"sync"
 
@@ -202,23 +203,28 @@ func (c *Coordinator) CheckSelfCommit(commit table.Commit) (err error) {
 	return err
 }
 
-// DropIdleSubscriptions drops the subscriptions of a group in which no member waits.
-// They begin again at the committed offsets.
-func (c *Coordinator) DropIdleSubscriptions(name string) {
+// DropIdleSubscriptions drops the subscriptions of a group in which no member waits. They begin again at the committed
+// offsets. It first waits for a running sweep, which may be about to commit where they stand.
+func (c *Coordinator) DropIdleSubscriptions(ctx context.Context, name string) error {
 	s := c.session.Load()
 	if s == nil {
-		return
+		return nil
 	}
-	s.withGroup(name, func(g *group) {
-		if g.lite != nil && g.lite.waiters.Len() == 0 {
-			g.lite.close()
-		}
-		for _, sub := range g.subs {
-			if sub.waiters.Len() == 0 {
-				sub.drop()
-			}
-		}
+	return s.saver.commitLock.Do(ctx, func() error {
+		s.withGroup(name, (*group).dropIdleSubscriptions)
+		return nil
 	})
+}
+
+func (g *group) dropIdleSubscriptions() {
+	if g.lite != nil && g.lite.waiters.Len() == 0 {
+		g.lite.close()
+	}
+	for _, sub := range g.subs {
+		if sub.waiters.Len() == 0 {
+			sub.drop()
+		}
+	}
 }
 
 // MixedGroups returns the groups that have both members and consumers that commit offsets by themselves, sorted.

@@ -238,8 +238,10 @@ func (s *Service) RemoveOffsets(
 }
 
 func (s *Service) removeOffsets(ctx context.Context, group string) error {
-	if s.queues != nil {
-		s.Coordinator.DropIdleSubscriptions(group) // The coordinator would commit where the group stands.
+	if s.queues != nil { // The coordinator would commit where the group stands.
+		if err := s.Coordinator.DropIdleSubscriptions(ctx, group); err != nil {
+			return err
+		}
 	}
 	if err := s.deletions.DeleteRetryTopics(ctx, group); err != nil {
 		return err

@@ -112,7 +112,7 @@ type Coordinator interface {
 	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 	DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag)
 	// DropIdleSubscriptions drops what the coordinator knows of a group's progress.
-	DropIdleSubscriptions(group string)
+	DropIdleSubscriptions(ctx context.Context, group string) error
 	// OnOffsetsRemoved makes the coordinator forget the queues whose offsets these resets have removed.
 	OnOffsetsRemoved(resets []table.Reset)
 	// GroupCounters returns a group's members, and the retries and filtered messages of those that share queues.
