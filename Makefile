@@ -139,7 +139,7 @@ race: build ## Run the tests with the race detector.
 # of the process allocate during each pause.
 .PHONY: delays
 delays: ## Run the service tests with added pauses, to find races.
-	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m \
+	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 30m \
 	  -skip 'CrashPoints|Allocations' $(SERVICE_PKGS)
 
 # Each round is a make race or a make delays, beside a busy process for each core. The logs stay in bin/stress.

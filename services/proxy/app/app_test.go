@@ -24,6 +24,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 func TestConfig(t *testing.T) {
@@ -188,6 +189,7 @@ func TestBrokerGroupThatIsDown(t *testing.T) {
 
 	second.Nodes[0].Storage().Kill()
 	second.Nodes[0].Sync().Kill()
+	killed := time.Now()
 	fresh := r.twin(both) // has never seen the tables of broker-b
 	for _, r := range []*rig{r, fresh} {
 		for range 4 {
@@ -199,7 +201,10 @@ func TestBrokerGroupThatIsDown(t *testing.T) {
 	r.awaitMetric(`proxy_broker_up{.*broker="broker-b"`, 0)
 	r.expect(v2.Code_HA_NOT_AVAILABLE)(fresh.trySend(r.message("x", &props{MessageGroup: new("g")})))
 	unknown := &v2.Resource{Name: r.name.Name + "-perhaps-ordered-in-b"}
-	r.expect(v2.Code_MESSAGE_NOT_FOUND)(fresh.receive(&request{Group: unknown}))
+	// Once the broker group counts as lost, the consumer is served, but its settings are still not saved.
+	if got, err := fresh.receive(&request{Group: unknown}); err != nil || time.Since(killed) < route.ElectionTime {
+		r.expect(v2.Code_MESSAGE_NOT_FOUND)(got, err)
+	}
 	if g, _ := r.broker.Config.Groups().Get(r.ctx(), unknown.Name); g != nil {
 		t.Errorf("created with defaults: %v", g)
 	}

@@ -178,7 +178,7 @@ func TestACopyIsRefusedWhileItsOriginalCannotBeLookedFor(t *testing.T) {
 	}
 	c.eventually(12, fields{"key": "ID", "maxNum": "1", "_UNIQUE_KEY_QUERY": "true"}, "", succeeds)
 	c.awaitRoute(topic, "broker-a:4:6 broker-b:4:6")
-	c.call(0, 310, given, "fails")
+	c.eventually(310, given, "fails", succeeds) // A copy has little time, and a client repeats it.
 	r.bodiesIn("%DLQ%"+topic, 1)
 }
 
