@@ -46,7 +46,8 @@ type classicClient struct {
 	routes  map[string]route
 	brokers map[string]map[string]string // their addresses by broker id
 	// silentNameServers has, by topic, the name server that has left the last request for the route unanswered.
-	silentNameServers map[string]string
+	silentNameServers  map[string]string
+	nameServersAskedAt []time.Time // in the order of nameServers
 	// caughtAt is when a round was last excused because the client had asked the proxy at which it works.
 	caughtAt time.Time
 }
@@ -61,7 +62,8 @@ func newClassicClient(c client, f family, heartbeat object, topics ...string) *c
 		heartbeat: func() []byte { return encode(heartbeat) },
 		consumes:  heartbeat["consumerDataSet"] != nil, rebalanceNow: make(chan struct{}, 1),
 		current: map[string]*classicConn{}, routes: map[string]route{}, brokers: map[string]map[string]string{},
-		silentNameServers: map[string]string{},
+		silentNameServers:  map[string]string{},
+		nameServersAskedAt: make([]time.Time, len(c.o.Proxies)),
 	}
 }
 

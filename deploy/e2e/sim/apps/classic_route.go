@@ -98,7 +98,9 @@ func (c *classicClient) askNameServer(ctx context.Context, topic string) (p pack
 	if c.family == goClient {
 		req.timeout = goRouteTimeout
 		for range c.nameServers {
-			if p, err = c.callAt(ctx, c.nameServer(1), req); err == nil {
+			addr, asked := c.nameServer(1), time.Now()
+			p, err = c.callAt(ctx, addr, req)
+			if c.noteIdleNameServer(topic, addr, asked, errors.Is(err, context.DeadlineExceeded)); err == nil {
 				break
 			}
 		}
@@ -136,6 +138,23 @@ func (c *classicClient) noteNameServer(topic, addr string, isSilent bool) {
 		c.count("second silent name servers")
 		c.o.History.Allow(judge.Allowance{
 			Step: "a second silent name server", Topic: topic, At: time.Now(), Sends: routeInterval + requestTimeout,
+		})
+	}
+}
+
+// noteIdleNameServer allows a Go producer its late route if a name server has closed their idle connection just as it
+// asked there. With four name servers, their turns are that far apart. In failover.md, see "What clients notice".
+func (c *classicClient) noteIdleNameServer(topic, addr string, asked time.Time, hasTimedOut bool) {
+	const idleTimeout = 2 * time.Minute
+	unlock := c.lockState()
+	last := &c.nameServersAskedAt[slices.Index(c.nameServers, addr)]
+	idle := asked.Sub(*last)
+	*last = asked
+	unlock()
+	if hasTimedOut && (idle-idleTimeout).Abs() < time.Second && !c.consumes && c.dependsOnHarmed() {
+		c.count("requests that met the end of an idle connection")
+		c.o.History.Allow(judge.Allowance{
+			Step: "an idle name server", Topic: topic, At: asked, Sends: goRouteTimeout + requestTimeout,
 		})
 	}
 }
