@@ -104,10 +104,11 @@ func (c *classicClient) askNameServer(ctx context.Context, topic string) (p pack
 				break
 			}
 		}
-		// An isolated proxy must take itself for the last one of a client that asks there in each round, or that works
-		// there. In GRPC.md, see "Who can stay at an isolated proxy".
+		// An isolated proxy must take itself for the last one of a client that asks there in each round, or too seldom
+		// to be remembered, or that works there. In GRPC.md, see "Who can stay at an isolated proxy".
 		isHarmed := err == nil && c.o.Harmed(p.peer)
-		if isHarmed && (len(c.topics) >= len(c.nameServers) && c.dependsOnHarmed() || c.isCaughtAt(p.peer)) {
+		hidesOtherProxies := len(c.topics) >= len(c.nameServers) || len(c.nameServers) > 3
+		if isHarmed && (hidesOtherProxies && c.dependsOnHarmed() || c.isCaughtAt(p.peer)) {
 			c.away(routeInterval)
 		}
 		return p, err
