@@ -9,7 +9,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
-// A half message that may be stored goes to no other broker group, so it is pointless to spare time for one.
+// A half message that may be stored goes to no other broker group, so it gets the time that was spared for one.
 func TestAHalfMessageMayWaitForAllOfItsTimeout(t *testing.T) {
 	onStage(t, "mutual", world.Services, func(s *stage) {
 		s.addTopic("payments", "TRANSACTION", 1)
@@ -22,12 +22,13 @@ func TestAHalfMessageMayWaitForAllOfItsTimeout(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(producer.callContext(), requestTime)
 		defer cancel()
+		began := time.Now()
 		resp, err := producer.stub.SendMessage(ctx, &v2.SendMessageRequest{Messages: []*v2.Message{{
 			Topic: producer.topic, Body: []byte("x"),
 			SystemProperties: &v2.SystemProperties{MessageId: "slow", MessageType: v2.MessageType_TRANSACTION},
 		}}})
-		if resp.GetStatus().GetCode() != v2.Code_OK {
-			s.t.Errorf("the send has failed: %v, %v", resp.GetStatus(), err)
+		if took := time.Since(began); resp.GetStatus().GetCode() != v2.Code_OK || took < requestTime/2 {
+			s.t.Errorf("after %v, the send has ended with %v, %v; want a late success", took, resp.GetStatus(), err)
 		}
 		for _, m := range s.world.Machines {
 			m.SetSyncTime(0)
