@@ -202,7 +202,8 @@ func TestBrokerGroupThatIsDown(t *testing.T) {
 	r.expect(v2.Code_HA_NOT_AVAILABLE)(fresh.trySend(r.message("x", &props{MessageGroup: new("g")})))
 	unknown := &v2.Resource{Name: r.name.Name + "-perhaps-ordered-in-b"}
 	// Once the broker group counts as lost, the consumer is served, but its settings are still not saved.
-	if got, err := fresh.receive(&request{Group: unknown}); err != nil || time.Since(killed) < route.ElectionTime {
+	if got, err := fresh.receive(&request{Group: unknown}); err != nil ||
+		got.GetStatus().GetCode() != v2.Code_OK || time.Since(killed) < route.ElectionTime {
 		r.expect(v2.Code_MESSAGE_NOT_FOUND)(got, err)
 	}
 	if g, _ := r.broker.Config.Groups().Get(r.ctx(), unknown.Name); g != nil {

@@ -19,7 +19,9 @@ const (
 	routeInterval       = 30 * time.Second
 	goRouteTimeout      = 6 * time.Second
 	permWrite, permRead = 2, 4
-	masterID            = "0"
+	// idleTimeout is after how long a name server closes an idle connection, and forgets a client that has asked it.
+	idleTimeout = 2 * time.Minute
+	masterID    = "0"
 )
 
 // queue is a queue of a topic in a broker group.
@@ -97,17 +99,21 @@ func (c *classicClient) askNameServer(ctx context.Context, topic string) (p pack
 	req := request{code: getRoute, fields: fields{"topic": topic}}
 	if c.family == goClient {
 		req.timeout = goRouteTimeout
+		var idle time.Duration
 		for range c.nameServers {
 			addr, asked := c.nameServer(1), time.Now()
-			p, err = c.callAt(ctx, addr, req)
-			if c.noteIdleNameServer(topic, addr, asked, errors.Is(err, context.DeadlineExceeded)); err == nil {
+			idle = c.timeSinceLastQuestion(addr)
+			if p, err = c.callAt(ctx, addr, req); err == nil {
 				break
+			}
+			if errors.Is(err, context.DeadlineExceeded) && (idle-idleTimeout).Abs() < time.Second && !c.o.Harmed(addr) {
+				c.allowClosedIdleConnection(topic, asked)
 			}
 		}
 		// An isolated proxy must take itself for the last one of a client that asks there in each round, or too seldom
 		// to be remembered, or that works there. In GRPC.md, see "Who can stay at an isolated proxy".
 		isHarmed := err == nil && c.o.Harmed(p.peer)
-		hidesOtherProxies := len(c.topics) >= len(c.nameServers) || len(c.nameServers) > 3
+		hidesOtherProxies := len(c.topics) >= len(c.nameServers) || idle > idleTimeout-time.Second
 		if isHarmed && (hidesOtherProxies && c.dependsOnHarmed() || c.isCaughtAt(p.peer)) {
 			c.away(routeInterval)
 		}
@@ -143,16 +149,19 @@ func (c *classicClient) noteNameServer(topic, addr string, isSilent bool) {
 	}
 }
 
-// noteIdleNameServer allows a Go producer its late route if a name server has closed their idle connection just as it
-// asked there. With four name servers, their turns are that far apart. In failover.md, see "What clients notice".
-func (c *classicClient) noteIdleNameServer(topic, addr string, asked time.Time, hasTimedOut bool) {
-	const idleTimeout = 2 * time.Minute
-	unlock := c.lockState()
+// timeSinceLastQuestion is called when the client asks a name server.
+func (c *classicClient) timeSinceLastQuestion(addr string) time.Duration {
+	defer c.lockState()()
 	last := &c.nameServersAskedAt[slices.Index(c.nameServers, addr)]
-	idle := asked.Sub(*last)
-	*last = asked
-	unlock()
-	if hasTimedOut && (idle-idleTimeout).Abs() < time.Second && !c.consumes && c.dependsOnHarmed() {
+	since := time.Since(*last)
+	*last = time.Now()
+	return since
+}
+
+// allowClosedIdleConnection allows a Go producer its late route if a name server has closed their idle connection just
+// as it asked there. With four name servers, their turns are that far apart. In failover.md, see "What clients notice".
+func (c *classicClient) allowClosedIdleConnection(topic string, asked time.Time) {
+	if !c.consumes && c.dependsOnHarmed() {
 		c.count("requests that met the end of an idle connection")
 		c.o.History.Allow(judge.Allowance{
 			Step: "an idle name server", Topic: topic, At: asked, Sends: goRouteTimeout + requestTimeout,
