@@ -114,11 +114,12 @@ func repeatCommand(ctx context.Context, command func(context.Context) error) (er
 	return err
 }
 
-// expectProblem waits until the status reports a problem with a reason.
-func (r *run) expectProblem(reason string) {
-	if !within(reportBound, func() bool { return r.now.reports(reason) }) {
+// expectProblem waits until the status reports a problem with one of these reasons.
+func (r *run) expectProblem(reasons ...string) {
+	if !within(reportBound, func() bool { return slices.ContainsFunc(reasons, r.now.reports) }) {
 		defer r.now.lock()()
-		r.reportf(judge.StatusWrong, "the status has not named %s for %v: %s", reason, reportBound, r.now.problems)
+		r.reportf(judge.StatusWrong, "the status has not named %s for %v: %s",
+			strings.Join(reasons, " or "), reportBound, r.now.problems)
 	}
 }
 

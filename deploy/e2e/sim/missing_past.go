@@ -32,13 +32,13 @@ func (s *situation) letConsumersWait() (back func()) {
 	return func() { waitFor(pastNoticeTime) }
 }
 
-// readMissingPast sends consumers to archived messages that the master cannot reach. The status must give the reason.
-func (e *episode) readMissingPast(ctx context.Context, reason string) {
+// readMissingPast sends consumers to archived messages that the master cannot reach. The status must give a reason.
+func (e *episode) readMissingPast(ctx context.Context, reasons ...string) {
 	time.Sleep(calmTime)
 	e.startEarliestGroup(ctx, fmt.Sprint("earliest-of-past-", e.number), 0)
 	e.resetGroup(ctx)
 	time.Sleep(e.between(20*time.Second, 40*time.Second))
-	e.expectProblem(reason)
+	e.expectProblem(reasons...)
 	e.expectNewestServed()
 }
 
@@ -91,6 +91,7 @@ func (e *episode) emptyBucket(ctx context.Context, g *world.Group) error {
 			e.awaitPuts()
 		}
 	}
-	e.readMissingPast(ctx, "ARCHIVE_OBJECT_MISSING")
+	// A node cannot miss objects that it has never listed. The guide to the archive names both reasons.
+	e.readMissingPast(ctx, "ARCHIVE_OBJECT_MISSING", "ARCHIVE_BEHIND_LOG")
 	return nil
 }
