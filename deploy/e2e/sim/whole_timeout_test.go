@@ -16,7 +16,6 @@ func TestAHalfMessageMayWaitForAllOfItsTimeout(t *testing.T) {
 		producer := s.grpcCallerAt(s.world.Proxies[0], "payments", "payers")
 		asHalf := func(p *v2.SystemProperties) { p.MessageType = v2.MessageType_TRANSACTION }
 		producer.sendBatch(1, 1, asHalf)
-		time.Sleep(time.Second) // The disks come to rest.
 		for _, m := range s.world.Machines {
 			m.SetSyncTime(300 * time.Millisecond) // The confirmation then takes about 2 s.
 		}
