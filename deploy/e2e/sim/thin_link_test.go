@@ -87,6 +87,40 @@ func TestWhatCrossesAThinLinkReachesClassicConsumers(t *testing.T) {
 	}
 }
 
+// The Java client closes its connection if a heartbeat is not answered in time, and all of its pulls then fail.
+func TestABacklogOnAClientsThinLinkLeavesRoomForHeartbeats(t *testing.T) {
+	const queues, messages, size, passes = 100, 32, 7000, 3
+	inBothForms(t, "sync", func(s *stage, proxy *world.Machine) {
+		s.addTopic("orders", "NORMAL", queues)
+		c := s.classicCallerAt(proxy)
+		for i := range queues * messages {
+			c.send("orders", i%queues, size, "").wait()
+		}
+		proxy.Host.SetPath(s.clients, simnet.Path{RoundTrip: siteTrip, Rate: 5e6, Window: siteWindow})
+		var pulls sync.WaitGroup
+		var unread atomic.Int64
+		unread.Store(queues * passes)
+		for queue := range queues {
+			pulls.Go(func() {
+				for range passes {
+					c.pullUntil(time.Now().Add(time.Minute), "readers", queue, messages)
+					unread.Add(-1)
+				}
+			})
+		}
+		var longest time.Duration
+		for unread.Load() > 0 {
+			heartbeat := c.begin(34, nil, []byte(`{"clientID":"reader"}`)).wait()
+			if longest = max(longest, heartbeat.ended.Sub(heartbeat.began)); heartbeat.answer.Code != 0 {
+				s.t.Errorf("a heartbeat has failed: %s", heartbeat.answer.Remark)
+			}
+		}
+		if pulls.Wait(); longest > requestTime/2 {
+			s.t.Errorf("a heartbeat has waited for %v", longest)
+		}
+	})
+}
+
 // A reset has all positions of its consumer group checked again, also those in other topics. The reads need 6.4 s.
 // The early reset comes before the proxy first asks whether they are still of use, and the late one while it asks.
 func TestAReadOverAThinLinkOutlastsACheckOfItsPosition(t *testing.T) {

@@ -103,8 +103,14 @@ func (r *Reservation) Await(from *Source, n int64, granted func()) {
 // Keep ends the reading, and gives back all but n bytes.
 func (r *Reservation) Keep(n int64) {
 	r.setReading(nil, 0)
+	r.Narrow(n)
+}
+
+// Narrow gives back all but n bytes, which keep their place in the window of their source.
+func (r *Reservation) Narrow(n int64) {
 	if spare := r.bytes - n; spare > 0 {
 		r.bytes = n
+		r.setReading(r.source, min(r.reading, n))
 		r.share.give(spare)
 	}
 }

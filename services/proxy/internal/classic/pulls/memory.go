@@ -108,9 +108,12 @@ func (p *pull) releaseReadResources() {
 	p.releaseTurn()
 }
 
-// releaseUnclaimedMemory keeps memory for which the pull has had to wait, or still waits.
+// releaseUnclaimedMemory keeps only the memory for which the pull has had to wait, or still waits. If all woken pulls
+// kept what was on offer, they would fill their connection far beyond its limit before the first answer counted.
 func (p *pull) releaseUnclaimedMemory() {
 	if p.neededBytes == 0 {
 		p.memory.Release()
+	} else {
+		p.memory.Narrow(p.neededBytes)
 	}
 }
