@@ -247,7 +247,9 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 
 	hang, first := hangInTheLog(t, disk), make(chan error)
 	go func() {
-		_, err := a.Append(t.Context(), new(putOf("hung")))
+		p := putOf("hung")
+		p.RetryPolicy = produce.NoRetry
+		_, err := a.Append(t.Context(), &p)
 		first <- err
 	}()
 	hang.Await()

@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/rightstest"
 	"github.com/tandemlog/tandem/services/internal/datapath/lane"
-	"github.com/tandemlog/tandem/services/internal/datapath/produce"
 )
 
 // awaitKeys waits until the node has read these keys.
@@ -29,7 +28,7 @@ func (n *node) awaitKeys(ids []string) {
 }
 
 // sendSteadily sends from several goroutines until stop is called, which returns how many sends were confirmed. No send
-// may fail, and none is repeated if it may be stored.
+// may fail, or be repeated after it was stored.
 func (r *appenderRig) sendSteadily() (stop func() int) {
 	var senders sync.WaitGroup
 	var stopped atomic.Bool
@@ -38,11 +37,11 @@ func (r *appenderRig) sendSteadily() (stop func() int) {
 		senders.Go(func() {
 			for i := 0; !stopped.Load(); i++ {
 				p := putOf(fmt.Sprint(sender, "/", i))
-				p.RetryPolicy = produce.RetryWhileNotStored
 				ctx, cancel := context.WithTimeout(r.t.Context(), testkit.Patience)
 				results, err := r.Append(ctx, &p)
 				cancel()
-				if err != nil || results[0].GetStatus() != client.StatusOK || results[0].GetAckedSlaves() == 0 {
+				if err != nil || results[0].GetStatus() != client.StatusOK || results[0].GetAckedSlaves() == 0 ||
+					results[0].GetRepeat() {
 					r.t.Errorf("send %d of sender %d: %v, %v", i, sender, results, err)
 					return
 				}

@@ -133,11 +133,9 @@ type RetryPolicy uint8
 
 // Values of RetryPolicy.
 const (
-	// RetryWhileNotStored waits for a master, and stores the messages at most once. It also sends again after
-	// sendgroup.ErrEpochEnded, as every broker group that gives this answer recognises duplicates.
-	RetryWhileNotStored RetryPolicy = iota
-	// RetryEvenIfUnknown also sends again what may be stored. The master recognises the duplicate.
-	RetryEvenIfUnknown
+	// RetryEvenIfUnknown waits for a master, and also sends again what may be stored. The master recognises the
+	// duplicate.
+	RetryEvenIfUnknown RetryPolicy = iota
 	// NoRetry fails at once without a master.
 	NoRetry
 )

@@ -93,8 +93,7 @@ func (r *putRetrier) prepareRetry(ctx context.Context, t *Try) error {
 	r.lastErr = failure.Err
 	if t.answerLost || failure.MayBeStored {
 		r.mayBeStored, r.put.mayBeStored = true, r.put.putID != 0
-		failure.Passes = r.put.RetryPolicy == RetryEvenIfUnknown ||
-			r.put.RetryPolicy == RetryWhileNotStored && errors.Is(t.err, sendgroup.ErrEpochEnded)
+		failure.Passes = r.put.RetryPolicy == RetryEvenIfUnknown
 	}
 	switch {
 	case !failure.Passes:

@@ -93,9 +93,6 @@ const lastTryTimeout = 250 * time.Millisecond
 // than an election takes, or the sender can go to another broker group.
 func (b *Broker) Put(ctx context.Context, batch *Batch, elsewhere bool) ([]*client.Result, error) {
 	retries := produce.RetryEvenIfUnknown
-	if batch.Timed {
-		retries = produce.RetryWhileNotStored
-	}
 	if b.Down() && (elsewhere || b.InLongOutage()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lastTryTimeout)
