@@ -39,6 +39,8 @@ type ConfigSyncStatus struct {
 	LeaderlessEpoch int64
 	// TablesBehind says that the node lacks changes of topics, groups, offsets or accounts that a leader has had.
 	TablesBehind bool
+	// OffsetsEpoch is the epoch in the version of the node's consumer offsets, or 0.
+	OffsetsEpoch int64
 	// MayHaveUncopiedTables says that the node has led without a follower and has not answered since the storage's
 	// start, so it may have changes that no other node has.
 	MayHaveUncopiedTables bool

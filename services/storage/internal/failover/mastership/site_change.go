@@ -257,12 +257,22 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 			max(0, source.End-c.log.End()))
 	case tables.State == epoch.SyncDown || tables.TablesBehind:
 		return r, siteRefusal(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
+	case lacksOffsetsOfSite(tables, source):
+		return r, siteRefusal(epoch.ReasonNoTables, "this site has not copied the consumer offsets of %s yet: the config "+
+			"sync node there must lead first, and `tandemctl config status` says what keeps it", r.Addresses[0])
 	case len(c.pollOtherSite(ctx, needed, knowsStandby).Addresses) < needed:
 		return r, siteRefusal(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
 			needed)
 	}
 	_, err = c.awaitPeersCaughtUp(ctx, source.End)
 	return r, err
+}
+
+// lacksOffsetsOfSite reports whether the local offsets are from before the source's generation. If this site has lost a
+// split, they may have passed messages whose retries are truncated.
+func lacksOffsetsOfSite(local epoch.ConfigSyncStatus, source epoch.PeerState) bool {
+	return local.State != epoch.SyncNotConfigured &&
+		epochs.GenerationOf(local.OffsetsEpoch) < epochs.GenerationOf(source.Epochs.Last().Epoch)
 }
 
 // awaitPeersCaughtUp waits briefly until enough peers have this node's log up to end, and returns their states.

@@ -153,6 +153,27 @@ func TestAFenceOutlastsElectionsRestartsAndTheKey(t *testing.T) {
 	})
 }
 
+// The offsets of the site that has lost may have passed messages whose retries the switch truncates.
+func TestASwitchWaitsForTheOffsetsOfTheServingSite(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, 4)
+		target, offsetsEpoch := c.nodes[0], new(atomic.Int64)
+		target.o.ConfigSyncState = func() epoch.ConfigSyncStatus {
+			return epoch.ConfigSyncStatus{State: epoch.SyncSteady, OffsetsEpoch: offsetsEpoch.Load()}
+		}
+		standby := c.startSites(true)
+		offsetsEpoch.Store(target.m.State().Lineage.Epochs.Last().Epoch)
+		standby.isolated.Store(true)
+		standby.promote(true)
+		standby.isolated.Store(false)
+		c.areFenced("012", "a|")
+		_, err := target.m.Sites().Switch(t.Context())
+		c.refusedFor(epoch.ReasonNoTables, err)
+		offsetsEpoch.Store(standby.m.State().Lineage.Epochs.Last().Epoch)
+		c.changed(target.m.Sites().Switch(t.Context()))
+	})
+}
+
 func TestNodesAskTheStandbyBeforeTheirFirstElection(t *testing.T) {
 	withTwoSites(t, func(t *testing.T, c *cluster, standby *node) {
 		each("012", (*node).kill)(c)

@@ -144,7 +144,7 @@ func (n *versionTracker) isTooStaleToLead() bool {
 
 // addVersionsTo adds the committed versions to what elections know of the config sync node.
 func (n *versionTracker) addVersionsTo(s epoch.ConfigSyncStatus) epoch.ConfigSyncStatus {
-	s.TablesBehind = n.isLocalBehind()
+	s.TablesBehind, s.OffsetsEpoch = n.isLocalBehind(), n.local.GetOffsets().GetEpoch()
 	// The last changes before the storage stopped may not have been recorded, and no other node has them.
 	s.MayHaveUncopiedTables = n.local == nil && n.committed.GetUnfollowed()
 	if v := n.committed.GetVersions(); s.SettledTables == (epoch.TablesDigest{}) { // No tables have settled yet.
