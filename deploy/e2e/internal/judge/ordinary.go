@@ -152,16 +152,27 @@ func (d *day) judgeGroup(m *message) {
 	}
 	last := len(m.deliveries) - 1
 	reasons := append(d.allowed(m.Topic, Allowance.repeating), d.allowed(m.Topic, Allowance.standingIn)...)
-	explained := count(reasons, func(p period) bool {
-		return slices.ContainsFunc(m.deliveries[:last], func(one *Delivery) bool { return p.meets(one.occupies()) })
-	})
-	if d.followsLostExpiry(m.deliveries[0], m.deliveries[last]) {
-		explained++
+	allowed := copies
+	for _, p := range reasons {
+		if met := count(m.deliveries[:last], func(one *Delivery) bool { return p.meets(one.occupies()) }); met > 0 {
+			allowed += copies + min(m.countRetryRecords(), met-1)
+		}
 	}
-	if successes > copies*(1+explained) {
+	if d.followsLostExpiry(m.deliveries[0], m.deliveries[last]) {
+		allowed += copies
+	}
+	if successes > allowed {
 		d.report(Repeated, who, m.deliveries[last].at, "%s was consumed %d times, first at %s",
 			m.ID, successes, d.clock(m.consumed()))
 	}
+}
+
+// countRetryRecords counts the retries of classic consumers. Each is a record of its own, which can come again as the
+// message itself can.
+func (m *message) countRetryRecords() int {
+	return count(m.records, func(r *seenRecord) bool {
+		return r.Topic == "%RETRY%"+m.Topic && len(r.Places) > 0
+	})
 }
 
 // judgeAudiences allows repeats only after a stand-in, as these consumers keep their offsets by themselves.

@@ -21,6 +21,11 @@ func TestAnOrdinaryDayAllowsOnlyWhatItsStepsExplain(t *testing.T) {
 		's': func(s story, _ *Audience) { s.send(m) },
 		'f': func(s story, _ *Audience) { s.FailSend(m.Topic) },
 		'c': func(s story, _ *Audience) { s.consume(m.ID) },
+		'r': func(s story, _ *Audience) { // The listener fails, and a classic consumer stores a retry.
+			s.Deliver(m.ID, true)()
+			retries := Queue{Topic: "%RETRY%" + m.Topic}
+			s.store("a", Record{ID: m.ID, Topic: retries.Topic, Places: []Place{{Queue: retries}}, Retry: true})
+		},
 		'b': func(_ story, a *Audience) { a.Deliver(m.ID) },
 		'a': func(_ story, a *Audience) { a.Away(lasts) },
 	}
@@ -38,6 +43,8 @@ func TestAnOrdinaryDayAllowsOnlyWhatItsStepsExplain(t *testing.T) {
 		"only the broadcaster is away":   {"as.cb", []Check{Noticed}},
 		"a recent message comes again":   {"sc.!c", nil},
 		"it comes a third time":          {"sc.!cc", []Check{Repeated}},
+		"two retries come again":         {"srrc.!cc", nil},
+		"they come more often":           {"srrc.!cccc", []Check{Repeated}},
 		"an old message comes again":     {"sc..!c", []Check{Repeated}},
 		"a repeat in a planned step":     {"scpc", []Check{Repeated}},
 		"repeats after a stand-in":       {"scb?ccbb", nil},
