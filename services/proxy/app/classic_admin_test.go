@@ -53,7 +53,7 @@ func TestRatesCoverBothProtocolsAndAllProxies(t *testing.T) {
 	one := func(group string) fields { return with(pullFields(0, long), "consumerGroup", group, "maxMsgNums", "1") }
 	c.call(0, 11, one(name+"-classic"), "")
 	c.call(0, 11, one("TOOLS_CONSUMER"), "")
-	c.call(0, 36, fields{"group": name + "-classic", "offset": offsetOf(first), "delayLevel": "1"}, "")
+	c.sendBack(fields{"group": name + "-classic", "offset": offsetOf(first), "delayLevel": "1"})
 
 	for _, tc := range []struct {
 		statistic, key string

@@ -126,7 +126,7 @@ func TestRetriesFollowRetryQueueNums(t *testing.T) {
 	without := name + "-without"
 	_, err := c.broker.Config.Groups().Create(c.ctx(), &config.Group{Name: without, RetryQueues: new(int32(0))}, nil)
 	c.must(err)
-	c.call(0, 36, with(back, "group", without), "")
+	c.sendBack(with(back, "group", without))
 	if got := c.bodiesIn("%DLQ%"+without, 1); !slices.Equal(got, []string{"x"}) {
 		t.Errorf("the dead letters of a group without retry queues are %q", got)
 	}
@@ -166,7 +166,7 @@ func TestAGroupWithALongNameHasDeadLetters(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, "NORMAL").classic()
 	group := c.name.GetName() + strings.Repeat("g", 200)
-	c.call(0, 36, fields{"group": group, "offset": offsetOf(c.put("x")), "delayLevel": "-1"}, "")
+	c.sendBack(fields{"group": group, "offset": offsetOf(c.put("x")), "delayLevel": "-1"})
 	pull := with(pullFields(0, long), "consumerGroup", group, "topic", "%DLQ%"+group)
 	if got := bodiesOf(c.records(c.begin(11, pull, "")())); !slices.Equal(got, []string{"x"}) {
 		t.Errorf("the dead letters are %q", got)

@@ -76,7 +76,7 @@ func TestStatisticsListEveryQueueOfATopic(t *testing.T) {
 func TestAWaitingRetryIsLagForTools(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, "NORMAL").classic().join("TAG", "*")
-	c.call(0, 36, fields{"offset": offsetOf(c.put("a")), "delayLevel": "14"}, "")
+	c.sendBack(fields{"offset": offsetOf(c.put("a")), "delayLevel": "14"})
 	c.awaitProgress(fields{"topic": ""}, "%RETRY%$/0 0..1")
 }
 

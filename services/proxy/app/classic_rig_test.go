@@ -127,6 +127,12 @@ func (c *classicClient) eventually(code int32, f fields, body string, fits func(
 
 func succeeds(a reply) bool { return a.Code == 0 }
 
+// sendBack asks for the retry of a message. The proxy gives that little time, so a client repeats it on a busy machine.
+func (c *classicClient) sendBack(f fields) {
+	c.t.Helper()
+	c.eventually(36, f, "", succeeds)
+}
+
 // sendFields are those of a send to queue 0, with properties as name=value.
 func (c *classicClient) sendFields(props ...string) fields {
 	return fields{

@@ -39,7 +39,7 @@ func TestAnEmptyBodyOfABatchIsDeliveredAndCanBecomeADeadLetter(t *testing.T) {
 		t.Fatalf("pulled %q, want %q", bodiesOf(got), want)
 	}
 	for _, level := range []string{"1", "-1"} { // a retry, and a dead letter
-		c.call(0, 36, fields{"offset": fmt.Sprint(got[0].PhysicalOffset), "delayLevel": level}, "")
+		c.sendBack(fields{"offset": fmt.Sprint(got[0].PhysicalOffset), "delayLevel": level})
 	}
 	for group, count := range map[string]string{r.name.GetName(): "2", reader: "1"} {
 		c.eventually(30, fields{"topic": "%DLQ%" + group}, "", func(a reply) bool { return a.Fields["offset"] == count })

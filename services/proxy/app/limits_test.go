@@ -143,7 +143,7 @@ func TestAClassicGroupMayHaveALongName(t *testing.T) {
 		c.call(0, 11, with(pullFields(0, time.Minute/4), "consumerGroup", group), "")
 		c.call(19, 11, with(pullFields(0, 0), "consumerGroup", group, "topic", "%RETRY%"+group), "")
 		if size == 248 { // a record cannot name the retry topic of a longer one
-			c.call(0, 36, fields{"offset": offset, "group": group, "delayLevel": "1"}, "")
+			c.sendBack(fields{"offset": offset, "group": group, "delayLevel": "1"})
 		}
 	}
 }

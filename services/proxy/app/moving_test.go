@@ -53,7 +53,7 @@ func TestRetriesFollowAGroupToGRPC(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "NORMAL")
 	c, name := r.classic().joinAsPush(), r.name.GetName()
-	back := func(offset, level string) { c.call(0, 36, fields{"offset": offset, "delayLevel": level}, "") }
+	back := func(offset, level string) { c.sendBack(fields{"offset": offset, "delayLevel": level}) }
 	back(offsetOf(c.put("twice", "UNIQ_KEY=A", "TAGS=tag", "p=v")), "1")
 	first := c.records(c.begin(11, with(pullFields(0, long), "topic", c.retryTopic()), "")())[0]
 	back(fmt.Sprint(first.PhysicalOffset), "1")

@@ -163,7 +163,7 @@ func TestARetryWithoutASlaveIsStoredOnceAndSurvivesAPromotion(t *testing.T) {
 	_, err := r.broker.Master(r.ctx(), "no slave", func(s *client.NodeStatus) bool { return s.GetInSyncSlaves() == 0 })
 	r.must(err)
 
-	c.call(0, 36, fields{"offset": offsetOf(failing), "delayLevel": "-1"}, "")
+	c.sendBack(fields{"offset": offsetOf(failing), "delayLevel": "-1"})
 	c.call(0, 310, with(c.sendFields("RETRY_TOPIC="+r.name.GetName()), "b", c.retryTopic()), "by a send")
 	other := &request{Group: &v2.Resource{Name: "sharing"}, BatchSize: 1}
 	r.expect(v2.Code_OK)(r.ForwardMessageToDeadLetterQueue(r.ctx(), &v2.ForwardMessageToDeadLetterQueueRequest{

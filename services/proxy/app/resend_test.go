@@ -87,14 +87,14 @@ func TestResendToAClassicConsumer(t *testing.T) {
 	r := newRig(t, "NORMAL")
 	c, o, id := r.classic().joinAsPush(), r.operator(), "ID"+r.name.GetName()
 	retry := func(offset int) fields { return with(pullFields(offset, long), "topic", c.retryTopic()) }
-	c.call(0, 36, fields{"offset": offsetOf(c.put("body", "UNIQ_KEY="+id, "TAGS=tag", "KEYS=k1 k2", "p=v")), "delayLevel": "1"}, "")
+	c.sendBack(fields{"offset": offsetOf(c.put("body", "UNIQ_KEY="+id, "TAGS=tag", "KEYS=k1 k2", "p=v")), "delayLevel": "1"})
 	offset := fmt.Sprint(c.records(c.begin(11, retry(0), "")())[0].PhysicalOffset)
-	c.call(0, 36, fields{"offset": offset, "delayLevel": "18"}, "")
+	c.sendBack(fields{"offset": offset, "delayLevel": "18"})
 	c.call(0, 15, fields{"commitOffset": "1", "topic": c.retryTopic()}, "")
 	if d := o.finds(admin.FindingPoison, id); len(d.Members) != 1 || d.Members[0].Protocol != "classic" {
 		t.Errorf("members: %+v", d.Members)
 	}
-	c.call(0, 36, fields{"offset": offset, "delayLevel": "-1"}, "")
+	c.sendBack(fields{"offset": offset, "delayLevel": "-1"})
 	o.finds(admin.FindingDeadLetters, id)
 	o.resendsOne()
 	v := c.records(c.begin(11, retry(1), "")())[0]
@@ -112,7 +112,7 @@ func TestAClassicPullConsumerWithAWrongTag(t *testing.T) {
 	sent := c.put("body", "TAGS=shipped")
 	c.call(0, 15, fields{"commitOffset": "0"}, "")
 	o.finds(admin.FindingNoMatch, `"shipped" (1)`)
-	c.call(0, 36, fields{"offset": offsetOf(sent), "delayLevel": "-1"}, "")
+	c.sendBack(fields{"offset": offsetOf(sent), "delayLevel": "-1"})
 	o.finds(admin.FindingDeadLetters, "1 dead letter")
 	if done, err := o.resend(); !errors.Is(err, coordinator.ErrNoRetryTopic) || done.Sent != 0 {
 		t.Errorf("%+v, %v", done, err)

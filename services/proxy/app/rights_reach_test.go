@@ -90,7 +90,7 @@ func TestAProducerCannotNameAnotherOrigin(t *testing.T) {
 	c, dead := r.may("Super").classic(), "%DLQ%"+r.name.GetName()
 	offset := offsetOf(c.put("x", "DLQ_ORIGIN_TOPIC=other", "TANDEM_FIRST_TOPIC=other"))
 	c.eventually(33, fields{"offset": offset}, "", succeeds)
-	c.call(0, 36, fields{"offset": offset, "delayLevel": "-1", "group": r.name.GetName()}, "")
+	c.sendBack(fields{"offset": offset, "delayLevel": "-1", "group": r.name.GetName()})
 	pull := with(pullFields(0, long), "topic", dead, "consumerGroup", "reader")
 	if got := c.call(0, 11, pull, ""); len(c.records(got)) != 1 || strings.Contains(string(got.body), "other") {
 		t.Errorf("the dead letter is %q", got.body)

@@ -197,7 +197,7 @@ func TestSubOnAGroupCoversItsRetriesButNotReadingDeadLetters(t *testing.T) {
 	c.call(0, 105, fields{"topic": "%RETRY%" + name}, "")
 	c.call(0, 310, with(c.sendFields(), "b", "%RETRY%"+name), "in place of a send back")
 	retried := c.records(c.begin(11, with(pullFields(0, long), "topic", "%RETRY%"+name), "")())[0]
-	c.call(0, 36, fields{"offset": fmt.Sprint(retried.PhysicalOffset), "delayLevel": "-1"}, "")
+	c.sendBack(fields{"offset": fmt.Sprint(retried.PhysicalOffset), "delayLevel": "-1"})
 	dead := with(pullFields(0, long), "topic", "%DLQ%"+name)
 	c.call(16, 11, dead, "")
 	c.grant("Sub Topic:%DLQ%$")
