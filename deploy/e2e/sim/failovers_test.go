@@ -84,6 +84,22 @@ func TestACandidateGoesOnWhenItsSlowWitnessHasSaved(t *testing.T) {
 	})
 }
 
+// The witness saves its stamps all the time while the log grows, and no heartbeat may wait for that.
+func TestASlowWitnessRespondsWhileTheLogGrows(t *testing.T) {
+	onStage(t, "witness", world.Brokers, func(s *stage) {
+		s.settle()
+		s.world.Groups[0].Witness.SetSyncTime(600 * time.Millisecond)
+		for range 60 {
+			s.timeToPut(s.t.Context(), s.world.Groups[0])
+			status := s.cluster.Status(s.t.Context())
+			if s.excuseNewGroup(status); !status.Healthy() {
+				s.t.Fatalf("the cluster is not healthy: %+v", status.Brokers[0])
+			}
+			time.Sleep(time.Second / 2)
+		}
+	})
+}
+
 func TestHowSoonAGroupGetsOverALoss(t *testing.T) {
 	onSettledStages(t, func(s *stage) {
 		for _, loss := range []struct {

@@ -235,7 +235,7 @@ func (c *conn) send(data []byte) {
 		tap(c.local, c.remote, data)
 	}
 	if p := c.peer; !p.closed && p.resetAt.IsZero() {
-		p.in = append(p.in, segment{c.host().arrival(p.host()).Add(c.owner.stalled() + c.portDelay()), data})
+		p.in = append(p.in, segment{c.host().arrival(p.host()).Add(c.portDelay()), data})
 		p.arm()
 	}
 }

@@ -95,16 +95,6 @@ func TestACutHoldsOneDirectionBackUntilItsLastHealing(t *testing.T) {
 	})
 }
 
-func TestStallsAddUp(t *testing.T) {
-	withPair(t, func(p pair) {
-		p.server.Stall(time.Second)
-		p.server.Stall(time.Second)
-		p.write(p.accepted, "late")
-		p.read(p.dialed, 2*time.Second, "", os.ErrDeadlineExceeded)
-		p.read(p.dialed, time.Millisecond, "late", os.ErrDeadlineExceeded)
-	})
-}
-
 func TestTheEndOfAProcessClosesItsSockets(t *testing.T) {
 	withPair(t, func(p pair) {
 		p.write(p.accepted, "last")

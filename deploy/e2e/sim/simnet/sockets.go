@@ -22,22 +22,12 @@ const (
 
 // Sockets are the listeners and connections of one process. They implement network.Sockets.
 type Sockets struct {
-	host      *Host
-	closed    bool
-	busyUntil time.Time // nothing that they send leaves before
+	host   *Host
+	closed bool
 }
 
 // NewSockets returns the sockets of a new process on h.
 func (h *Host) NewSockets() *Sockets { return &Sockets{host: h} }
-
-// Stall holds back all that the process sends for a further while, as if it were busy that long.
-func (s *Sockets) Stall(d time.Duration) {
-	s.host.net.mu.Lock()
-	defer s.host.net.mu.Unlock()
-	s.busyUntil = time.Now().Add(s.stalled() + d)
-}
-
-func (s *Sockets) stalled() time.Duration { return max(time.Until(s.busyUntil), 0) }
 
 // Close does what the kernel does at the end of a process. The process can make no further socket.
 func (s *Sockets) Close() {

@@ -29,9 +29,6 @@ func (p *process) beforeDisk(op memfs.Op) memfs.Action {
 	if !op.Kind.Mutates() {
 		return memfs.Proceed
 	}
-	if isSync(op.Kind) {
-		p.sockets.Stall(p.service.syncTime)
-	}
 	p.awaitDisk(op.Kind)
 	// A storage first keeps what it truncates.
 	if notify := p.service.machine.w.Truncating; notify != nil && strings.Contains(op.Name, "/rollback/") {

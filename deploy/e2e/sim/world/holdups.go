@@ -104,7 +104,7 @@ func (s *Service) HangDisk() (mend func()) {
 func (p *process) awaitDisk(kind memfs.Kind) {
 	s := p.service
 	unlock := s.machine.w.lock()
-	now, syncTime := s.holdUps, s.machine.syncTime
+	now, syncTime := s.holdUps, s.machine.syncTime+s.syncTime
 	p.mayStopLate = p.mayStopLate || now.hangs > 0 || now.slowSync > 0
 	unlock()
 	if now.hangs > 0 {
