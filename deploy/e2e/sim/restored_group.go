@@ -36,6 +36,7 @@ func (e *episode) restoreGroup(ctx context.Context, g *world.Group) error {
 		return err
 	}
 	time.Sleep(e.between(0, 30*time.Second)) // Consumers get ahead of the restored log.
+	standbyProblems := e.problemsOfAnOldStandby(g)
 	var lost []*harm
 	var importAccounts func(context.Context) error
 	e.reconnect(ctx, func() {
@@ -58,7 +59,7 @@ func (e *episode) restoreGroup(ctx context.Context, g *world.Group) error {
 		e.heal(h)
 	}
 	if g.Standby != nil {
-		e.expectProblem("UNRELATED_LOG")
+		e.expectProblem(standbyProblems...)
 		stopped := e.stopAll("the standby is emptied", g.Standby)
 		g.Standby.Erase()
 		e.heal(stopped)
@@ -69,6 +70,16 @@ func (e *episode) restoreGroup(ctx context.Context, g *world.Group) error {
 		return repeatCommand(ctx, importAccounts)
 	}
 	return nil
+}
+
+// problemsOfAnOldStandby returns what the status may report of a standby that has outlived a restore. Two logs that were
+// both restored can pass for one (deploy/docs/guides/recover.md#a-node-of-another-broker-group).
+func (r *run) problemsOfAnOldStandby(g *world.Group) []string {
+	defer r.restorer.lock()()
+	if _, wasRestored := r.restorer.inherited[g.Name]; wasRestored {
+		return []string{"UNRELATED_LOG", "EPOCH_CONFLICT"}
+	}
+	return []string{"UNRELATED_LOG"}
 }
 
 // exportAccounts is `tandemctl rights export`. It returns the command that replaces all accounts by that export.
