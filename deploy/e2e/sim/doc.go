@@ -150,11 +150,11 @@
 // the producers offer 0.3 of the capacity.
 //
 //   - `overload`: They offer 1.5 to 5 times the capacity for 20 s. From 5 s after its beginning, or after the pause
-//     that its step explains, 0.8 of the capacity must be confirmed within the clients' 3 s, or 0.5 with a step
-//     (`collapse`). The light producers must have 98 % of their sends confirmed (`crowded-out`), and the consumer must
-//     get each message within 3 s (`client-stalls`). From 3 s after the end no send may fail (`no-recovery`). In a far
-//     run, these last two times grow like the 3 s of `noticed`. Without a step, the status must name the link,
-//     the disk or slow slaves (`status-wrong`).
+//     that its step explains, 0.8 of the capacity must be confirmed within the clients' 3 s, or 0.72 of a disk with
+//     SYNC_FLUSH, or 0.5 with a step (`collapse`). The light producers must have 98 % of their sends confirmed
+//     (`crowded-out`), and the consumer must get each message within 3 s (`client-stalls`). From 3 s after the end no
+//     send may fail (`no-recovery`). In a far run, these last two times grow like the 3 s of `noticed`. Without a step,
+//     the status must name the link, the disk or slow slaves (`status-wrong`).
 //   - `bursts`: Twice they offer two seconds' work within 0.2 s, and by seed the master hands over meanwhile. No send
 //     may be refused as busy (`needless-refusal`). Without a handover, none may fail (`noticed`).
 //

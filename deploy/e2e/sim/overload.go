@@ -28,6 +28,9 @@ const (
 	overloadTime, settleTime = 20 * time.Second, 5 * time.Second
 	// So much of the capacity must be confirmed, without and with a fault or a planned step.
 	leastShare, leastDisturbedShare = 0.8, 0.5
+	// leastFlushedShare replaces leastShare for a disk with SYNC_FLUSH. A tenth of what its log writes is no message,
+	// such as the zeros ahead of small flushes.
+	leastFlushedShare = 0.9 * leastShare
 	// flushedShare is the part of a disk that sends get with SYNC_FLUSH. The rest goes to the other files, and to syncs.
 	flushedShare = 0.8
 	// A burst offers burstWork of the bottleneck's time within burstTime. The base load follows for burstPause.
@@ -143,6 +146,9 @@ func (e *episode) freezeSlave(_ context.Context, g *world.Group) impact {
 func (e *episode) overloadGroup(ctx context.Context, g *world.Group) impact {
 	p, cost := e.overload, impact{at: time.Now()}
 	o := judge.Overload{Capacity: p.capacity, LeastShare: leastShare, Patience: e.clientPause()}
+	if p.limit == diskLimit && p.syncFlush {
+		o.LeastShare = leastFlushedShare
+	}
 	stretches := []apps.Stretch{
 		p.stretch(leadTime, baseLoad), p.stretch(overloadTime, p.factor), p.stretch(o.Patience+leadTime, baseLoad),
 	}
