@@ -73,11 +73,11 @@ func (e *episode) restoreGroup(ctx context.Context, g *world.Group) error {
 }
 
 // problemsOfAnOldStandby returns what the status may report of a standby that has outlived a restore. Two logs that were
-// both restored can pass for one (deploy/docs/guides/recover.md#a-node-of-another-broker-group).
+// both restored can pass for one at the storages (deploy/docs/guides/recover.md#a-node-of-another-broker-group).
 func (r *run) problemsOfAnOldStandby(g *world.Group) []string {
 	defer r.restorer.lock()()
 	if _, wasRestored := r.restorer.inherited[g.Name]; wasRestored {
-		return []string{"UNRELATED_LOG", "EPOCH_CONFLICT"}
+		return []string{"UNRELATED_LOG", "the two nodes belong to different logs"}
 	}
 	return []string{"UNRELATED_LOG"}
 }
