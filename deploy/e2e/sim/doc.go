@@ -156,7 +156,8 @@
 //     send may fail (`no-recovery`). In a far run, these last two times grow like the 3 s of `noticed`. Without a step,
 //     the status must name the link, the disk or slow slaves (`status-wrong`).
 //   - `bursts`: Twice they offer two seconds' work within 0.2 s, and by seed the master hands over meanwhile. No send
-//     may be refused as busy (`needless-refusal`). Without a handover, none may fail (`noticed`).
+//     may be refused as busy (`needless-refusal`), unless the handover has used up its time. Without a handover, none
+//     may fail (`noticed`).
 //
 // In both loads a confirmed message must be stored (`lost`), one that was refused as busy must not (`phantom`), and
 // none may be stored twice (`stored-twice`). On an ordinary day, the probes of `group-stalls` may wait 2 s longer in a

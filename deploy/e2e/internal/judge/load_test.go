@@ -47,4 +47,7 @@ func TestTheSendsOfALoad(t *testing.T) {
 	expectLoadChecks(t, "a confirmed burst", sends[:1].CheckBursts(false))
 	expectLoadChecks(t, "a burst", sends.CheckBursts(false), NeedlessRefusal, Noticed)
 	expectLoadChecks(t, "a burst in a pause", sends.CheckBursts(true), NeedlessRefusal)
+	timedOut := LoadSends{{Busy: true, Answered: time.Time{}.Add(2300 * time.Millisecond)}}
+	expectLoadChecks(t, "a send runs out of time in a pause", timedOut.CheckBursts(true))
+	expectLoadChecks(t, "it does so without a pause", timedOut.CheckBursts(false), NeedlessRefusal)
 }
