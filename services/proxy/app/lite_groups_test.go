@@ -59,3 +59,25 @@ func TestABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering(t *testing.
 	}
 	other.expectNothing()
 }
+
+func TestLiteSubscriptionsReachABrokerGroupThatIsAddedLater(t *testing.T) {
+	t.Parallel()
+	second, both := withSecondGroup(t)
+	r := newRig(t, "LITE", both)
+	topic := r.name.GetName()
+	r.bindGroup()
+	r.expect(v2.Code_OK)(r.syncLite(r.ctx(), completeAdd))
+	r.expect(v2.Code_OK)(r.syncLite(r.ctx(), partialAdd, "a"))
+	r.expectNothing()
+
+	r.must(second.AddTopic(r.ctx(), topic, "LITE"))
+	r.classic().awaitRoute(topic, "broker-a:4:6 broker-b:4:6")
+	r.expect(v2.Code_OK)(r.syncLite(r.ctx(), partialAdd, "b"))
+	m := &client.Message{Topic: topic, Body: []byte("a0")}
+	r.must(client.SetLiteTopic(m, "a"))
+	_, err := second.Client.Producer(client.ProducerOptions{}).Put(r.ctx(), m)
+	r.must(err)
+	if body := string(r.take(1, &request{})[0].GetBody()); body != "a0" {
+		t.Errorf("received %q", body)
+	}
+}
