@@ -50,6 +50,7 @@ func (e *episode) addBrokerGroup(ctx context.Context) error {
 		}
 		e.history.Away(s.Topic, newQueueTime)
 	}
+	e.history.JoinLiteTopics(e.world.Groups[1].Name)
 	e.countCase("added broker groups", "has added %s", e.world.Groups[1].Name)
 	return nil
 }

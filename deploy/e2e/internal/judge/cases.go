@@ -18,6 +18,7 @@ type cases struct {
 	drained   map[string]time.Time   // by broker group
 	retiring  map[string]time.Time   // by broker group
 	unbound   map[string][]period    // by parent topic
+	joined    map[string]time.Time   // when a broker group has got the parents of lite topics
 	moves     []liteMove
 }
 
@@ -25,7 +26,7 @@ func newCases() cases {
 	return cases{
 		counts: map[string]int{}, wrongAnswers: map[string][]time.Time{}, commits: map[string]time.Time{},
 		resends: map[string][]time.Time{}, drained: map[string]time.Time{}, retiring: map[string]time.Time{},
-		unbound: map[string][]period{},
+		unbound: map[string][]period{}, joined: map[string]time.Time{},
 	}
 }
 

@@ -96,6 +96,14 @@ func (h *History) Unbind(parent string, since time.Time) {
 	h.cases.unbound[parent] = append(h.cases.unbound[parent], period{since, time.Now().Add(saveTime)})
 }
 
+// JoinLiteTopics notes that a further broker group has got the parent topics. Only the receives and subscriptions that
+// begin after the proxies have learned that must reach it (deploy/docs/guides/lite-topics.md#several-broker-groups).
+func (h *History) JoinLiteTopics(broker string) {
+	const topicCacheTime = 5 * time.Second
+	defer h.lock()()
+	h.cases.joined[broker] = time.Now().Add(topicCacheTime)
+}
+
 func (h *History) unboundIn(parent string, p period) bool { return p.meetsAny(h.cases.unbound[parent]) }
 
 // wrongInLiteTopics returns the findings of all checks that concern only lite topics.

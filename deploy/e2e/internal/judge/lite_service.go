@@ -49,7 +49,8 @@ func (m *LiteMember) askedInVain(waiting *message, waits period) []Finding {
 	h, home, turns := m.history, waiting.home(), 0
 	fromHome := func(other *message) bool { return other.home() == home }
 	for _, a := range m.answers {
-		if m.group.Push && a.broker != home { // A push consumer has a receive for each broker group.
+		// A push consumer has a receive for each broker group.
+		if m.group.Push && a.broker != home || a.from.Before(h.cases.joined[home]) {
 			continue
 		}
 		end := period{laterOf(a.from, a.to.Add(-waitBound)), a.to}

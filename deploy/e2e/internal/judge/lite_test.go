@@ -352,6 +352,7 @@ func TestWithheld(t *testing.T) {
 		"an answer was lost":    waits("a", true, func(s story) { s.Miss("t", time.Now()) }),
 		"it was taken over":     waits("a", true, func(s story) { s.subscriber("other", "a", true) }),
 		"it gets its turn":      behindBacklog(2),
+		"a new broker group":    waits("a", true, func(s story) { s.JoinLiteTopics(broker); s.pass(10, complete) }),
 	})
 }
 
@@ -435,6 +436,24 @@ func TestASuspendedMessageIsNotPassed(t *testing.T) {
 		},
 	})
 	tell(t, "", map[string]func(story){"it was a dead letter": func(s story) { pass(s); s.Dead[lite1.ID] = true }})
+}
+
+func TestADeadLetterMayBeMissingOnlyAfterAFailover(t *testing.T) {
+	giveUp := func(meanwhile State) func(story) {
+		return func(s story) {
+			s.send(lite1)
+			s.send(lite2)
+			s.pass(1, complete)
+			d := s.Receive(Handout{ID: lite1.ID, Asked: time.Now()})
+			s.pass(4, meanwhile)
+			d.GivenUp()
+			s.consume(lite2.ID)
+			s.pass(2, complete)
+			s.consume(lite1.ID)
+		}
+	}
+	tell(t, Reordered, map[string]func(story){"in a healthy cluster": giveUp(complete)})
+	tell(t, "", map[string]func(story){"after a failover": giveUp(State{})})
 }
 
 func TestAnOverdueLiteMessageKeepsItsPlaceUnlessItIsRemoved(t *testing.T) {
