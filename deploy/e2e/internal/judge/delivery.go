@@ -36,7 +36,6 @@ type Delivery struct {
 	ended    time.Time // zero: the listener still works, or its member has crashed
 	failed   bool      // the listener has not succeeded, or not yet
 	acked    time.Time // when an acknowledgement was answered with OK
-	givenUp  time.Time // when the request for a dead letter was answered with OK
 }
 
 // Receive notes that a client has got a message, which may never reach its listener. A client notes the messages of an
@@ -66,12 +65,6 @@ func (d *Delivery) Begin() {
 func (d *Delivery) End(failed bool) {
 	defer d.history.lock()()
 	d.ended, d.failed = time.Now(), failed
-}
-
-// GivenUp notes that the request of an ordered consumer for a dead letter was answered with OK.
-func (d *Delivery) GivenUp() {
-	defer d.history.lock()()
-	d.givenUp = time.Now()
 }
 
 // Acked notes that the acknowledgement was answered with OK.

@@ -438,24 +438,6 @@ func TestASuspendedMessageIsNotPassed(t *testing.T) {
 	tell(t, "", map[string]func(story){"it was a dead letter": func(s story) { pass(s); s.Dead[lite1.ID] = true }})
 }
 
-func TestADeadLetterMayBeMissingOnlyAfterAFailover(t *testing.T) {
-	giveUp := func(meanwhile State) func(story) {
-		return func(s story) {
-			s.send(lite1)
-			s.send(lite2)
-			s.pass(1, complete)
-			d := s.Receive(Handout{ID: lite1.ID, Asked: time.Now()})
-			s.pass(4, meanwhile)
-			d.GivenUp()
-			s.consume(lite2.ID)
-			s.pass(2, complete)
-			s.consume(lite1.ID)
-		}
-	}
-	tell(t, Reordered, map[string]func(story){"in a healthy cluster": giveUp(complete)})
-	tell(t, "", map[string]func(story){"after a failover": giveUp(State{})})
-}
-
 func TestAnOverdueLiteMessageKeepsItsPlaceUnlessItIsRemoved(t *testing.T) {
 	overdue := func(firstOffset int64) func(story) {
 		return func(s story) {

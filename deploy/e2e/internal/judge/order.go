@@ -30,7 +30,7 @@ func (h *History) outOfOrder(s Stored) []Finding {
 	// A queue goes on after a dead letter, and after what a reset has passed. A later success with such a message has
 	// no place in the order.
 	ordered := slices.DeleteFunc(slices.Clone(h.messages), func(m *message) bool {
-		givenUp := !m.died().IsZero() || m.Lite && s.Dead[m.ID] || h.givenUpWithStaleHandle(m)
+		givenUp := !m.died().IsZero() || m.Lite && s.Dead[m.ID]
 		return m.Key == "" || !h.promised(m) || givenUp || h.passedByReset(m) || h.returnedAfterRemoval(m) ||
 			h.overdueAndRemoved(m)
 	})
@@ -46,14 +46,6 @@ func (h *History) outOfOrder(s Stored) []Finding {
 		}
 	}
 	return slices.Concat(all, h.repeatedOutOfOrder(), h.sideBySide())
-}
-
-// givenUpWithStaleHandle reports whether a consumer has given a message up that it had got before a failover. That
-// stores no dead letter (services/proxy/docs/GRPC.md#what-holds). The consumer goes on, and its whole batch comes again.
-func (h *History) givenUpWithStaleHandle(m *message) bool {
-	return m.onlyCopy() != nil && slices.ContainsFunc(m.handouts, func(d *Delivery) bool {
-		return !d.givenUp.IsZero() && !h.keepsLeader(m.onlyCopy().broker, period{d.handout.Asked, d.givenUp})
-	})
 }
 
 // overdueAndRemoved reports whether a member has begun a lite message only after its invisible time, when retention had

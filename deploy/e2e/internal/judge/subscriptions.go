@@ -160,7 +160,6 @@ func (m *LiteMember) isKnown(liteTopic string, at brokerPeriod) bool {
 	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
 		since := period{c.from, at.to}
 		return c.ok && c.wants(liteTopic) && c.to.Before(at.from) && at.to.Sub(c.from) < lossTime &&
-			c.from.After(h.cases.joined[at.broker]) &&
 			h.obeyed(c, at.broker, at.to) && !h.unboundIn(m.group.Topic, since) && !m.notifiedIn(liteTopic, c.period) &&
 			!m.mayDropIn(liteTopic, brokerPeriod{at.broker, since})
 	})

@@ -134,9 +134,6 @@ func (c grpcConsumer) giveUp(ctx context.Context, m leased) error {
 		DeliveryAttempt: Retries + 1, MaxDeliveryAttempts: Retries + 1,
 	}
 	_, err := invoke(ctx, c.grpcClient, c.proxy().ForwardMessageToDeadLetterQueue, req)
-	if err == nil && m.Delivery != nil {
-		m.GivenUp()
-	}
 	return c.logFailure("make a dead letter of", m, err)
 }
 

@@ -395,6 +395,8 @@ func (c *Coordinator) PrepareCopy(
 			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
 			held = false
 		}
+		// An ordered consumer goes on after this call, so without its copy the message would come after its successors.
+		held = held || s.inCrashRecovery() && q.MayHaveLostDelivery(r.QueueOffset, r.Delivery)
 	})
 	topic, fits := deadLetterTopic(r.Group)
 	if req.GetRetry() {

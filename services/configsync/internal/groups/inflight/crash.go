@@ -117,6 +117,18 @@ func (q *Queue) AcknowledgeLostDelivery(offset int64, delivery uint64) bool {
 	return true
 }
 
+// MayHaveLostDelivery reports whether an offset is unfinished, and a delivery that the snapshot lacks may have it.
+func (q *Queue) MayHaveLostDelivery(offset int64, delivery uint64) bool {
+	if q.hasLeased || q.IsBelowMin(offset) {
+		return false
+	}
+	if i, open := q.findEntry(offset); open {
+		e := &q.openEntries[i]
+		return !e.isHeld() || e.lease.DeliveryID < delivery
+	}
+	return offset >= q.next
+}
+
 // BlockIfLostBeforeReset applies any report about a delivery from before a reset. If the snapshot may lack that
 // delivery, the size of its batch is unknown, so the queue waits until such reports stop.
 func (q *Queue) BlockIfLostBeforeReset(now int64, delivery uint64) {
