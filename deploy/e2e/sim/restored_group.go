@@ -72,8 +72,8 @@ func (e *episode) restoreGroup(ctx context.Context, g *world.Group) error {
 	return nil
 }
 
-// problemsOfAnOldStandby returns what the status may report of a standby that has outlived a restore. Two logs that were
-// both restored can pass for one at the storages (deploy/docs/guides/recover.md#a-node-of-another-broker-group).
+// problemsOfAnOldStandby returns what the status may report of a standby that has outlived a restore. Two logs that
+// were both restored can pass for one at the storages (deploy/docs/guides/recover.md#a-node-of-another-broker-group).
 func (r *run) problemsOfAnOldStandby(g *world.Group) []string {
 	defer r.restorer.lock()()
 	if _, wasRestored := r.restorer.inherited[g.Name]; wasRestored {

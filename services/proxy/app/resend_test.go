@@ -87,7 +87,8 @@ func TestResendToAClassicConsumer(t *testing.T) {
 	r := newRig(t, "NORMAL")
 	c, o, id := r.classic().joinAsPush(), r.operator(), "ID"+r.name.GetName()
 	retry := func(offset int) fields { return with(pullFields(offset, long), "topic", c.retryTopic()) }
-	c.sendBack(fields{"offset": offsetOf(c.put("body", "UNIQ_KEY="+id, "TAGS=tag", "KEYS=k1 k2", "p=v")), "delayLevel": "1"})
+	original := c.put("body", "UNIQ_KEY="+id, "TAGS=tag", "KEYS=k1 k2", "p=v")
+	c.sendBack(fields{"offset": offsetOf(original), "delayLevel": "1"})
 	offset := fmt.Sprint(c.records(c.begin(11, retry(0), "")())[0].PhysicalOffset)
 	c.sendBack(fields{"offset": offset, "delayLevel": "18"})
 	c.call(0, 15, fields{"commitOffset": "1", "topic": c.retryTopic()}, "")

@@ -181,6 +181,8 @@
 //     deletion. Reason: only the client still knows it.
 //   - the same if it was made under a fault, and the leader changes or there are two broker groups. Reason: only its
 //     proxy may know it.
+//   - `withheld` at a broker group that was added after the receive has begun, or after the member's last list.
+//     Reason: behind a balancer, the proxy that receives may not know the subscription.
 //   - a subscription or its end, if a list or a failed call that says otherwise may have arrived later. Reason: the
 //     client's calls have no order.
 //   - `withheld` and `unnotified` at a proxy with a fault, and for 20 s after a fault that concerns clients. Reason:

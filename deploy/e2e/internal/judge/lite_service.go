@@ -76,7 +76,14 @@ func (m *LiteMember) mustGet(waiting *message, at brokerPeriod) bool {
 	return h.owesService(at, m.group.batchTime()) && m.holds(waiting.Key, at) && !h.removedBy(waiting, at.to) &&
 		!recent.meetsAny(h.misses[waiting.Topic]) && !h.unboundIn(waiting.Topic, recent) &&
 		!h.movedIn(waiting, at.period) && !h.inFlight(waiting.orderingKey(), m.group, at) &&
-		!m.awaitsList(waiting.Key, at)
+		!m.awaitsList(waiting.Key, at) && m.hasAskedSince(waiting.Key, h.cases.joined[at.broker], at.from)
+}
+
+// hasAskedSince reports whether the member needs no subscription, or has named a lite topic between two times.
+func (m *LiteMember) hasAskedSince(liteTopic string, since, before time.Time) bool {
+	return m.group.Wildcard || slices.ContainsFunc(m.calls, func(c *liteCall) bool {
+		return c.ok && c.wants(liteTopic) && c.from.After(since) && c.to.Before(before)
+	})
 }
 
 // inFlight reports whether a member may have held a batch of a lite topic in a period.

@@ -56,8 +56,9 @@ func (all LoadSends) CheckStored(copies map[string]int) (found []Finding) {
 // CheckBursts judges a load whose average is below the capacity, and whose bursts can be carried within a client's
 // time. A pause of the broker group may make a send too late, but is no reason to refuse it before its time runs out.
 func (all LoadSends) CheckBursts(hasPaused bool) []Finding {
-	// Of a client's 3 s, the proxy keeps a tenth, and the master's slaves need 0.5 s (services/proxy/docs/OVERLOAD.md).
-	const tooLate = 2200 * time.Millisecond
+	// Of a client's 3 s, the proxy and the storage keep up to 0.6 s, and the master may be 0.5 s ahead of its slaves.
+	// It refuses a send that the rest cannot cover (services/proxy/docs/OVERLOAD.md).
+	const tooLate = 1800 * time.Millisecond
 	found := all.find(NeedlessRefusal, "of a load below the capacity were refused as busy",
 		func(s LoadSend) bool { return s.Busy && (!hasPaused || s.Answered.Sub(s.Sent) < tooLate) })
 	return append(found, all.find(Noticed, "of a load below the capacity have failed",
