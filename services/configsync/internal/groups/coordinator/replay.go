@@ -198,6 +198,21 @@ func (sub *subscription) recoverDelivery(
 	}
 }
 
+// awaitCopyOfLostDelivery reports whether a message may be copied by a delivery that the snapshot lacks, and then keeps
+// its queue waiting. An ordered consumer goes on, so without a dead letter the message would come after its successors.
+func (c *receiptSettler) awaitCopyOfLostDelivery(q *inflight.Queue, r receipt.Receipt) bool {
+	s := c.session
+	if c.sub == nil {
+		saved, _ := s.groupOffset(groupQueue{r.Group, r.Source.Topic(r.Group, r.Topic), r.QueueID})
+		return saved.ResetEpoch == r.ResetEpoch && saved.Offset <= r.QueueOffset
+	}
+	if !q.MayHaveLostDelivery(r.QueueOffset, r.Delivery) {
+		return false
+	}
+	q.BlockOrderedUntil(s.now() + c.sub.replayCallers.replayTimeout())
+	return true
+}
+
 func isLiteSettlement(x *configsyncv1.Settlement) bool {
 	r, _ := receipt.Parse(x.GetHandle()) // a malformed handle has no topic
 	return table.IsLiteTopicQueue(r.Topic)

@@ -389,14 +389,13 @@ func (c *Coordinator) PrepareCopy(
 		return nil, err
 	}
 	held := false
-	s.withReceiptQueue(req.GetHandle(), func(_ receiptSettler, q *inflight.Queue) {
+	s.withReceiptQueue(req.GetHandle(), func(at receiptSettler, q *inflight.Queue) {
 		held = q.PredictAcknowledge(r.QueueOffset, r.Delivery) == inflight.Applied
 		if held && q.IsBelowMin(r.QueueOffset) { // It cannot be copied, and is counted as removed.
 			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
 			held = false
 		}
-		// An ordered consumer goes on after this call, so without its copy the message would come after its successors.
-		held = held || s.inCrashRecovery() && q.MayHaveLostDelivery(r.QueueOffset, r.Delivery)
+		held = held || s.inCrashRecovery() && at.awaitCopyOfLostDelivery(q, r)
 	})
 	topic, fits := deadLetterTopic(r.Group)
 	if req.GetRetry() {
