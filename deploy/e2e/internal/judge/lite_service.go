@@ -76,13 +76,15 @@ func (m *LiteMember) mustGet(waiting *message, at brokerPeriod) bool {
 	return h.owesService(at, m.group.batchTime()) && m.holds(waiting.Key, at) && !h.removedBy(waiting, at.to) &&
 		!recent.meetsAny(h.misses[waiting.Topic]) && !h.unboundIn(waiting.Topic, recent) &&
 		!h.movedIn(waiting, at.period) && !h.inFlight(waiting.orderingKey(), m.group, at) &&
-		!m.awaitsList(waiting.Key, at) && m.hasAskedSince(waiting.Key, h.cases.joined[at.broker], at.from)
+		!m.awaitsList(waiting.Key, at) && (m.group.Wildcard || m.hasAskedSinceJoin(waiting.Key, at))
 }
 
-// hasAskedSince reports whether the member needs no subscription, or has named a lite topic between two times.
-func (m *LiteMember) hasAskedSince(liteTopic string, since, before time.Time) bool {
-	return m.group.Wildcard || slices.ContainsFunc(m.calls, func(c *liteCall) bool {
-		return c.ok && c.wants(liteTopic) && c.from.After(since) && c.to.Before(before)
+// hasAskedSinceJoin reports whether the member's request for a lite topic has reached a broker group before a period,
+// after that group had got the parent topic.
+func (m *LiteMember) hasAskedSinceJoin(liteTopic string, at brokerPeriod) bool {
+	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
+		return c.ok && c.wants(liteTopic) && c.from.After(m.history.cases.joined[at.broker]) && c.to.Before(at.from) &&
+			m.history.obeyed(c, at.broker, at.to)
 	})
 }
 

@@ -241,7 +241,8 @@ func (m *LiteMember) takenOverBy(liteTopic string, r brokerPeriod) *LiteMember {
 			}
 			// A member that the coordinator did not know at the takeover may get the lite topic once that is free.
 			stays := other.believes(liteTopic, r.period) && !other.mayDropIn(liteTopic, since)
-			if stays || m.isKnown(liteTopic, brokerPeriod{r.broker, c.period}) {
+			takeover := brokerPeriod{r.broker, c.period}
+			if stays || m.isKnown(liteTopic, takeover) && m.hasAskedSinceJoin(liteTopic, takeover) {
 				return other
 			}
 		}
