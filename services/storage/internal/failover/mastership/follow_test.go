@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,7 +20,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// dieAt has the process die at its k-th change of log or disk; the result says whether it came to that.
+// dieAt has the process die at its k-th change of log or disk; the result says whether it came to that. A process
+// that lives then is spared, as a save in the background could else kill it unnoticed.
 func (n *node) dieAt(k int) func() bool {
 	left := k
 	strike := func() error {
@@ -48,7 +50,14 @@ func (n *node) dieAt(k int) func() bool {
 		}
 		return memfs.Action{}
 	})
-	return n.dead.Load
+	return func() bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if !n.dead.Load() {
+			left = math.MaxInt
+		}
+		return n.dead.Load()
+	}
 }
 
 // survive takes away the hooks of dieAt.
