@@ -242,7 +242,9 @@ func (m *LiteMember) takenOverBy(liteTopic string, r brokerPeriod) *LiteMember {
 			// A member that the coordinator did not know at the takeover may get the lite topic once that is free.
 			stays := other.believes(liteTopic, r.period) && !other.mayDropIn(liteTopic, since)
 			takeover := brokerPeriod{r.broker, c.period}
-			if stays || m.isKnown(liteTopic, takeover) && m.hasAskedSinceJoin(liteTopic, takeover) {
+			wasKnown := m.isKnown(liteTopic, takeover) && m.hasAskedSinceJoin(liteTopic, takeover) &&
+				!m.awaitsList(liteTopic, takeover)
+			if stays || wasKnown {
 				return other
 			}
 		}
