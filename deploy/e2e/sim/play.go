@@ -165,6 +165,9 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	}
+	if !replay.Available() { // A goroutine that waits for a mutex behind a slow sync would stop the clock.
+		cluster.WitnessSync = 0
+	}
 	if o.Ordinary {
 		cluster.Named, cluster.LocalRoutes, cluster.Spans, cluster.WitnessSync = true, false, nil, 0
 	}

@@ -9,8 +9,7 @@
 // and the process then stops in order, unseen.
 //
 // On an unchanged Go disks take no time, because a goroutine that waits for a mutex stops the bubble's clock. With the
-// runtime of package replay they do, and processes can be frozen and starved. A witness holds no mutex while it
-// saves, so its slow syncs can be played on both runtimes.
+// runtime of package replay they do, and processes can be frozen and starved.
 //
 // What this package does not do: all clocks run at the same rate, and reads of a disk take no time.
 package world
